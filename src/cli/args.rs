@@ -331,7 +331,7 @@ pub struct IndexArgs {
     /// The source to read.
     #[arg(help = SOURCE)]
     pub source: String,
-    /// Also build the indexes for look-ups by key in by-key/
+    /// Also build the indexes for by-key/ and --key
     #[arg(long)]
     pub by_key: bool,
     /// The arguments `-o` and `--config`.

@@ -116,6 +116,7 @@ pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
 /// # Errors
 /// If the source can't be read, or contains no Kafka data.
 pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
+    sys::raise_open_files_limit();
     opening::open(source, config).or_else(|error| {
         // A source in a topicfs mount explains the error better.
         checks::check_outside_mounts(&source_paths(source))?;
@@ -302,7 +303,6 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
             Some(cluster) => fs.produce_to(RemoteCluster::new(cluster.clone())),
             None => fs.write_to(owned),
         }
-        sys::raise_open_files_limit();
         let _ = serving.set(fs.clone());
     }
     let MountOptions { allow_other, append: is_writable, .. } = config.mount;

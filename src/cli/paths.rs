@@ -147,12 +147,20 @@ pub(super) fn file_to_print(
     print: &PrintArgs,
     code: &mut ExitCode,
 ) -> Option<ExistingPath> {
-    // With `--from`, the reader's plan checks a tiered store for overlapping uploads, and only from that offset on.
-    let is_planned = print.choice.range.from.is_some() && print.bookmark.is_none();
-    if is_planned && (stands_for_log(&found.node) || found.node.is_log()) {
-        return file_in_format(fs, found, print, code);
-    }
     part_to_print(fs, found, print, code, |file| Ok(file.node.clone())).map(|(file, _)| file)
+}
+
+/// Like [`file_to_print`], for a stream. Its plan checks a tiered log for overlapping uploads, and only where it reads.
+pub(super) fn file_to_stream(
+    fs: &Fs,
+    found: &ExistingPath,
+    print: &PrintArgs,
+    code: &mut ExitCode,
+) -> Option<ExistingPath> {
+    match print.bookmark.is_none() && (stands_for_log(&found.node) || found.node.is_log()) {
+        true => file_in_format(fs, found, print, code),
+        false => file_to_print(fs, found, print, code),
+    }
 }
 
 /// Like [`file_to_print`], and also returns the part of the file that is read. Only its uploads to a tiered store are compared.

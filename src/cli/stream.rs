@@ -12,7 +12,7 @@ use super::args::{PrintArgs, ProgramArgs};
 use super::arrow;
 use super::choice::{fail_at_gaps, read_committed, report_filter, watch_filter};
 use super::output::{self, Stdout};
-use super::paths::{Followed, file_to_print, open_for, paths_to_print};
+use super::paths::{Followed, file_to_stream, open_for, paths_to_print};
 use super::pretty::Look;
 use super::status::FOUND_WRONG;
 use crate::config::{self, Config};
@@ -82,7 +82,7 @@ impl<'a> Stream<'a> {
         let patterns = self.paths.iter().copied().chain(&of_split);
         let found = Vec::from_iter(patterns.flat_map(|pattern| paths_to_print(&fs, pattern, &mut code)));
         let files =
-            &Vec::from_iter(found.iter().filter_map(|found| file_to_print(&fs, found, print, &mut code)));
+            &Vec::from_iter(found.iter().filter_map(|found| file_to_stream(&fs, found, print, &mut code)));
         if (print.bookmark.is_some() || types.is_some() || self.only_counts) && code != ExitCode::SUCCESS {
             return Ok(code);
         }

@@ -35,6 +35,10 @@ pub struct Decoder {
     decoded: (u64, u64),
     /// The size of an allocation that has failed, see [`Self::take_failed_allocation`].
     failed_allocation: Option<usize>,
+    /// See [`Self::begin_reuse`].
+    is_reusing: bool,
+    /// The address and the length of the data that `output` was made of.
+    origin: Option<(usize, usize)>,
 }
 
 impl Decoder {
@@ -55,6 +59,16 @@ impl Decoder {
         self.failed_allocation = Some(bytes);
     }
 
+    /// Decompresses the same slice only once from now on. The caller keeps that slice unchanged until [`Self::end_reuse`].
+    pub(crate) const fn begin_reuse(&mut self) {
+        self.is_reusing = true;
+        self.origin = None;
+    }
+
+    pub(crate) const fn end_reuse(&mut self) {
+        self.is_reusing = false;
+    }
+
     /// Counts a batch whose records have `bytes` bytes.
     pub(super) fn note_decoded(&mut self, bytes: usize) {
         let (batches, total) = self.decoded;
@@ -66,6 +80,7 @@ impl Decoder {
     pub fn shrink(&mut self) {
         if self.output.capacity() > SHRINK_ABOVE_BYTES {
             self.output = Output::default();
+            self.origin = None;
         }
     }
 
@@ -81,6 +96,11 @@ impl Decoder {
         data: &[u8],
         limits: &Limits,
     ) -> Result<&[u8], BatchError> {
+        let origin = Some((data.as_ptr().addr(), data.len()));
+        if self.is_reusing && self.origin == origin {
+            return Ok(self.output.filled());
+        }
+        self.origin = None;
         self.output.restart(limits.max_decoded_bytes);
         let result = match codec {
             Codec::None => self.output.append(data),
@@ -97,6 +117,7 @@ impl Decoder {
         };
         match result {
             Ok(()) => {
+                self.origin = origin;
                 self.note_decoded(self.output.filled().len());
                 Ok(self.output.filled())
             }

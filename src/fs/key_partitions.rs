@@ -61,7 +61,7 @@ fn partitions_of_key(
         true => "key_partitioner needs the stored bytes of a key, but these keys are decoded. All partitions are searched".to_owned(),
         false => format!(
             "only the partition that {} chooses among {count} is searched for the key. Records in other partitions are \
-             missed: those of other partitioners, and those that are written while the topic has another number of partitions",
+             missed: those of other partitioners or serializers, and those that are written while the topic has another number of partitions",
             hash.name()
         ),
     };

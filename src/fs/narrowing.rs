@@ -7,11 +7,13 @@ use crate::fs::attributes::estimates;
 use crate::fs::call::Call;
 use crate::fs::names::node::{AllItem, AllKind, Item, Node, RecordsKind};
 use crate::fs::options::Options;
-use crate::log::partition::{ALL_OFFSETS, look_at_all};
+use crate::log::LogError;
+use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
 use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
 use crate::view::condition::Condition;
+use crate::view::find::key_search;
 use crate::view::records::snapshot::Snapshot;
 
 pub(crate) const OF_RECORDS: &str = "To read less, name a partition, or add a start such as --from last-1h";
@@ -23,13 +25,15 @@ pub(crate) fn of_search(options: &Options, condition: &Condition) -> &'static st
     if condition.key().is_some() && options.client.key_partitioner.is_none() { OF_KEY } else { OF_RECORDS }
 }
 
-/// Begins the step of a look-up by key, which may have to index these logs. A mount shows no steps, so it gets none.
-pub(super) fn begin_indexing(call: &Call<'_>, logs: &[Rc<Snapshot>]) -> Option<Step> {
-    progress::current()?;
-    let whole = Vec::from_iter(logs.iter().map(|log| (&**log, ALL_OFFSETS)));
-    let step = Step::begin("indexing keys", extent(&whole));
+/// Prepares a look-up by key, which may have to index these logs, and begins its step. A mount shows no steps, so it gets none.
+pub(super) fn begin_indexing(call: &Call<'_>, logs: &[Rc<Snapshot>]) -> Result<Option<Step>, LogError> {
+    let unindexed = key_search::prepare_look_ups(&Vec::from_iter(logs.iter().map(|log| &**log)))?;
+    if progress::current().is_none() {
+        return Ok(None);
+    }
+    let step = Step::begin("indexing keys", extent(&unindexed));
     let can_narrow = logs.len() > 1 && call.options.client.key_partitioner.is_none();
-    Some(if can_narrow { step.advising(OF_KEY) } else { step })
+    Ok(Some(if can_narrow { step.advising(OF_KEY) } else { step }))
 }
 
 /// Returns the size of some offsets in logs, without reading them. A cluster's user may not learn any size, so there it counts offsets.

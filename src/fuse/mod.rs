@@ -50,8 +50,8 @@ use calls::{call, count_refusal, count_request, guard};
 use exact_sizes::{ExactSizes, get_attributes};
 use followers::Followers;
 use replies::{
-    defer_look_up, look_up, look_up_again, open_flags, reply_attributes, reply_bytes, reply_done, reply_seek,
-    reply_xattr,
+    defer_look_up, finish_look_up, look_up, look_up_again, open_flags, reply_attributes, reply_bytes,
+    reply_done, reply_seek, reply_xattr,
 };
 use requests::{Answer, Reply, Requests as RunningRequests};
 use threads::Threads;
@@ -128,10 +128,9 @@ impl Adapter {
         count_request(operation);
         let work = move |fs: &Arc<Fs>, answer: Answer<R>| {
             set_caller(caller);
-            let _allowance = Allowance::new(fs.options.client.download_limit).enter();
-            match call(operation.name(), ino.0, || fs.finish_lookup(caller, ino.0, &|| answer.is_wanted())) {
-                Ok(()) => work(fs, answer),
-                Err(errno) => answer.error(errno),
+            let _allowance = Allowance::new(fs.options.client.download_limit, answer.caller()).enter();
+            if finish_look_up(fs, caller, operation, ino.0, &answer) {
+                work(fs, answer);
             }
         };
         if let Some(_busy) = self.threads.take() {

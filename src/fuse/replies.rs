@@ -10,9 +10,10 @@ use fuser::{
 };
 
 use super::calls::call;
-use super::requests::Answer;
+use super::requests::{Answer, Reply};
 use crate::fs::attributes::caching::{ReadMode, Validity};
 use crate::fs::attributes::{Attributes, blocks};
+use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::Fs;
 use crate::view::caches::reply_bytes::ReplyBytes;
 
@@ -25,7 +26,9 @@ pub(super) fn look_up(fs: &Fs, caller: u32, parent: u64, name: &OsStr, answer: &
             fs.refresh_before_lookup(caller, parent, name);
             fs.wait_before_lookup(parent, name, &|| answer.is_wanted())?;
         }
-        answer.is_wanted().then(|| fs.lookup_for(caller, parent, name)).transpose()
+        let found = answer.is_wanted().then(|| fs.lookup_for(caller, parent, name));
+        // A download ends with an error when its caller is gone. That is no fault of the mount.
+        found.filter(|found| found.is_ok() || answer.is_wanted()).transpose()
     });
     match (found, answer.take()) {
         (Ok(Some((found, name_ttl))), Some(reply)) => {
@@ -51,6 +54,22 @@ pub(super) fn defer_look_up(fs: &Fs, parent: u64, name: &OsStr, reply: ReplyEntr
     };
     reply_entry(fs, reply, &found, fs.name_ttl(parent, name));
     None
+}
+
+/// Finds the node of an inode, if it is a provisional one. Returns whether the request can be served, and otherwise answers it.
+pub(super) fn finish_look_up(
+    fs: &Fs,
+    caller: u32,
+    operation: Operation,
+    ino: u64,
+    answer: &Answer<impl Reply>,
+) -> bool {
+    let finished =
+        call(operation.name(), ino, || match fs.finish_lookup(caller, ino, &|| answer.is_wanted()) {
+            Err(_) if !answer.is_wanted() => Ok(false),
+            finished => finished.map(|()| true),
+        });
+    finished.inspect_err(|errno| answer.error(*errno)).unwrap_or(false)
 }
 
 /// Replies to the look-up of a secret name, see [`exact_sizes`](super::exact_sizes).

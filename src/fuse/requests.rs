@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 
 use super::calls::count_error;
 use crate::fs::metrics::requests::Operation;
+use crate::threads::allowance::Caller;
 
 /// How often to check the signals of interrupted callers. The kernel only reports the first signal of a
 /// caller, which may be harmless, so later ones must be polled.
@@ -129,6 +130,12 @@ impl<R: Reply> FailReply for PendingReply<R> {
     }
 }
 
+impl<R: Reply> Caller for PendingReply<R> {
+    fn is_waiting(&self) -> bool {
+        self.reply.lock().is_some()
+    }
+}
+
 impl<R> fmt::Debug for PendingReply<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PendingReply").field("operation", &self.operation).finish_non_exhaustive()
@@ -194,7 +201,11 @@ impl<R: Reply> Answer<R> {
 
     /// Whether the caller still waits for the reply.
     pub(super) fn is_wanted(&self) -> bool {
-        self.pending.reply.lock().is_some()
+        self.pending.is_waiting()
+    }
+
+    pub(super) fn caller(&self) -> Arc<dyn Caller> {
+        self.pending.clone()
     }
 }
 

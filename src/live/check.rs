@@ -10,10 +10,8 @@ use std::ops::Range;
 use siphasher::sip::SipHasher13;
 
 use crate::format::batch::{Batch, Decoder, Limits, Prefix};
+use crate::log::source::on_demand::HEAD_LEN;
 use crate::units::{LeaderEpoch, Offset, Timestamp};
-
-/// The bytes at the beginning of a batch that hold its base offset, length, leader epoch and checksum.
-const HEAD_LEN: usize = 21;
 
 /// The conditions that the batches of a Fetch answer are checked against.
 #[derive(Debug, Clone, Copy)]
@@ -106,7 +104,7 @@ pub(super) fn fingerprint(before: u64, bytes: &[u8]) -> u64 {
     entries(bytes).fold(before, |before, entry| hash(before, entry.get(..HEAD_LEN).unwrap_or(entry)))
 }
 
-fn hash(key: u64, bytes: &[u8]) -> u64 {
+pub(super) fn hash(key: u64, bytes: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new_with_keys(key, 0);
     hasher.write(bytes);
     hasher.finish()

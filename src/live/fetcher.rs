@@ -23,6 +23,8 @@ const MAX_ANSWER_BYTES: u64 = 16 << 20;
 const ALL_ANSWERS_BYTES: u64 = 96 << 20;
 const MIN_ANSWER_BYTES: u64 = 2 << 20;
 const MIN_LIMITED_ANSWER_BYTES: u64 = 256 << 10;
+/// The least size of a fetch while the size of the topic's batches is unknown.
+const MIN_GUESSED_BYTES: u64 = 64 << 10;
 /// How long the broker may wait for records that exist. It needs some time to read a tiered segment.
 pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
 /// An empty answer proves nothing. So it takes this many in a row, and this long, until the broker is asked whether the log ends there.
@@ -63,6 +65,10 @@ impl Job {
         let (trouble, end) = (&state.wants.trouble, state.offsets().end);
         let estimate = state.runs.estimate(&(want.offsets.start..want.offsets.end.min(end)));
         let max_bytes = match at.partition.topic.batch_bytes() {
+            // The batch of a key must not cost a megabyte. A broker sends the first batch of an answer whole.
+            0 if want.offsets.end < end => {
+                want.fetch_bytes.min(estimate.saturating_mul(2).max(MIN_GUESSED_BYTES))
+            }
             0 => want.fetch_bytes,
             batch => {
                 let needed = if want.offsets.end < end {

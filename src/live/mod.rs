@@ -18,6 +18,7 @@
 //! | `queues` | the threads of each broker, and the pauses between attempts |
 //! | `offsets` | requests for offsets, and which partitions share one |
 //! | `validation` | notices that a new leader lacks records that were fetched |
+//! | `history` | validates the batches that an earlier process has read, in the same way |
 //! | `recut` | tells the same records in other batches from a truncation |
 //! | `ahead` | fetches what a reader needs now and next: in its partition, and in the following ones |
 //! | `fetcher`, `intake` | requests for records; makes a run of an answer |
@@ -38,6 +39,7 @@ mod files;
 mod followed;
 mod following;
 mod held;
+mod history;
 mod intake;
 mod log_end;
 mod lost;
@@ -92,7 +94,7 @@ use crate::log::source::{
 };
 use crate::storage::files::unpacked::Room;
 use crate::storage::watch::{Watch, Watched};
-use crate::units::{LeaderEpoch, Offset, Timestamp};
+use crate::units::{LeaderEpoch, Offset, Position, Timestamp};
 
 /// A live cluster, or the replicas on one of its brokers.
 #[derive(Debug)]
@@ -280,7 +282,11 @@ impl Source for ClusterSource {
     }
 
     fn services(&self) -> Services<'_> {
-        Services { unlisted_runs: Some(self), ..Services::from_brokers(&self.shared.cluster) }
+        Services {
+            unlisted_runs: Some(self),
+            history: Some(&self.shared),
+            ..Services::from_brokers(&self.shared.cluster)
+        }
     }
 
     fn live_cluster(&self) -> Option<&Cluster> {
@@ -321,6 +327,11 @@ impl UnlistedRuns for ClusterSource {
 
     fn take_dropped(&self, info: &PartitionInfo) -> Option<(Offset, Offset)> {
         self.shared.partition(info).state.lock().runs.dropped_unlisted.take()
+    }
+
+    fn position_before(&self, segment: &SegmentInfo, offset: Offset) -> Option<Position> {
+        let (_, Part::Run(run)) = self.part(segment)? else { return None };
+        run.position_before(&self.shared.cache, offset)
     }
 
     fn list_all(&self, info: &PartitionInfo, lasting: Lasting) {

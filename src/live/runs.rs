@@ -5,23 +5,26 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::live::check::{Checked, LastBatch, fingerprint};
+use crate::format::batch::Header;
+use crate::live::check::{Checked, LastBatch, entries, fingerprint};
 use crate::log::source::on_demand::Lasting;
 use crate::storage::cache::{DiskCache, Entry};
 use crate::threads::allowance;
-use crate::units::Offset;
+use crate::units::{Offset, Position};
 
 /// The guess for the bytes of one offset, until a batch of the partition was seen.
 const USUAL_OFFSET_BYTES: u64 = 1024;
 /// A listing has so many runs. It is made anew after each fetch, so with all of them a long read would take quadratic time.
 const LISTED_RUNS: usize = 32;
+/// The least distance between two marks of a run.
+const MARK_BYTES: u64 = 32 << 10;
 
 /// Consecutive batches in the cache.
 #[derive(Debug)]
@@ -36,6 +39,8 @@ pub(super) struct Run {
     pub(super) restoring: Mutex<()>,
     /// Whether the run is a download that no reader has used yet.
     is_uncounted: AtomicBool,
+    /// The last offset and the position of some batches. The first reader that begins within the run makes them.
+    marks: OnceLock<Vec<(Offset, Position)>>,
 }
 
 /// Where the batches of a run are.
@@ -103,6 +108,7 @@ impl Run {
             is_uncounted: AtomicBool::new(matches!(stored, Stored::InMemory(_))),
             stored: Mutex::new(stored),
             restoring: Mutex::default(),
+            marks: OnceLock::new(),
         }
     }
 
@@ -147,6 +153,20 @@ impl Run {
         self.read(cache, &mut bytes, 0).ok()?.then_some(bytes)
     }
 
+    /// See [`UnlistedRuns::position_before`](crate::log::source::on_demand::UnlistedRuns::position_before).
+    pub(super) fn position_before(&self, cache: &DiskCache, offset: Offset) -> Option<Position> {
+        let extent = self.extent();
+        // A reader has to meet damage to report it.
+        if extent.is_damaged || extent.len < 4 * MARK_BYTES {
+            return None;
+        }
+        if self.marks.get().is_none() {
+            let _ = self.marks.set(marks_of(&self.read_all(cache)?));
+        }
+        let marks = self.marks.get()?;
+        marks[..marks.partition_point(|(last, _)| *last < offset)].last().map(|(_, position)| *position)
+    }
+
     /// Whether the batches can be read without fetching them again.
     pub(super) fn is_local(&self) -> bool {
         match self.stored() {
@@ -155,6 +175,18 @@ impl Run {
             Stored::Nowhere => false,
         }
     }
+}
+
+fn marks_of(batches: &[u8]) -> Vec<(Offset, Position)> {
+    let mut marks: Vec<(Offset, Position)> = Vec::new();
+    let mut position = Position(0);
+    for batch in entries(batches) {
+        if marks.last().is_none_or(|(_, last)| position.since(*last) >= MARK_BYTES) {
+            marks.extend(Header::peek(batch).map(|header| (header.last_offset, position)));
+        }
+        position = position.plus(batch.len() as u64);
+    }
+    marks
 }
 
 /// Fills `buffer` with `bytes` from `position` on.
@@ -201,7 +233,7 @@ impl Runs {
     /// Lists all runs. Returns whether the listing has changed.
     pub(super) fn list_all(&mut self, lasting: Lasting) -> bool {
         let count = self.listed().len();
-        self.lists_all = if lasting == Lasting::NoLonger { lasting } else { self.lists_all.max(lasting) };
+        self.lists_all = self.lists_all.max(lasting);
         self.listed().len() != count
     }
 

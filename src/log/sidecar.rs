@@ -24,9 +24,10 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use memmap2::Mmap;
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use zerocopy::byteorder::big_endian::{I64, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
@@ -43,6 +44,8 @@ const MAGIC: [u8; 8] = *b"topicfs\x02";
 pub const WORTH_SAVING: u64 = 1024 * 1024;
 const SAMPLE_LEN: u64 = 4096;
 const HEADER_LEN: usize = 64;
+/// How long a listing of the directory is used. Otherwise each of a thousand partitions would list the files of all others.
+const LISTING_AGE: Duration = Duration::from_secs(1);
 
 /// The header of an entry. See the table above.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, FromBytes, IntoBytes, Immutable, KnownLayout, Unaligned)]
@@ -174,6 +177,8 @@ impl Payload {
 pub struct Sidecars {
     directory: PathBuf,
     cache: DiskCache,
+    /// The sorted names of the entries, and when they were listed.
+    listing: Mutex<Option<(Vec<String>, Instant)>>,
 }
 
 impl Sidecars {
@@ -185,6 +190,7 @@ impl Sidecars {
         let sidecars = Self {
             directory: directory.to_owned(),
             cache: DiskCache::for_measurements(directory, limit_bytes),
+            listing: Mutex::default(),
         };
         sidecars.make_directory()?;
         Ok(sidecars)
@@ -256,6 +262,23 @@ impl Sidecars {
     pub(super) fn replace<T>(&self, path: &Path, write: impl FnOnce(File) -> io::Result<T>) -> io::Result<T> {
         self.make_directory()?;
         self.cache.replace(path, write)
+    }
+
+    /// Returns the entries whose names begin with `prefix`. Those of the last second may be missing.
+    pub(super) fn paths_with(&self, prefix: &str) -> Vec<PathBuf> {
+        let mut listing = self.listing.lock();
+        listing.take_if(|(_, listed)| listed.elapsed() >= LISTING_AGE);
+        let (names, _) = listing.get_or_insert_with(|| {
+            let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
+            let mut names = Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
+            // A file with an extension is still being written.
+            names.retain(|name| !name.contains('.'));
+            names.sort_unstable();
+            (names, Instant::now())
+        });
+        let first = names.partition_point(|name| name.as_str() < prefix);
+        let own = names[first..].iter().take_while(|name| name.starts_with(prefix));
+        own.map(|name| self.directory.join(name)).collect()
     }
 
     pub(super) fn directory(&self) -> &Path {

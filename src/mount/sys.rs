@@ -165,7 +165,7 @@ pub(crate) fn ending_signals() -> Vec<i32> {
     usual.into_iter().chain(timers).chain(libc::SIGRTMIN()..=libc::SIGRTMAX()).collect()
 }
 
-/// Allows as many open files as the system does. Each partition that is appended to keeps three open.
+/// Allows as many open files as the system does. Each partition that is appended to keeps three open, and its key index a few.
 pub(crate) fn raise_open_files_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let maximum = getrlimit(Resource::Nofile).maximum;

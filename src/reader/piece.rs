@@ -7,16 +7,20 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::format::batch::Batch;
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
+use crate::log::keys::{Collector, Ranges};
 use crate::log::segment::Segment;
 use crate::reader::work::{InBatch, Work};
 use crate::units::{Offset, Position};
 use crate::view::caches::shared::Workspace;
 use crate::view::error::ViewError;
 use crate::view::find::cursor::{Cursor, Stop, Taken};
+use crate::view::find::key_search::KeySearch;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::BatchReader;
 
 /// The end of a piece that follows new records.
 pub(crate) const NO_END: Offset = Offset(i64::MAX);
@@ -44,6 +48,9 @@ pub(crate) struct Piece {
     pub(crate) progress: Progress,
     /// Whether the next turn needs a new snapshot, which knows of later transactions.
     is_outdated: bool,
+    key_search: Option<Arc<KeySearch>>,
+    /// Collects the keys of the batches that a search for a key reads.
+    collector: Option<Box<Collector>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,13 +89,22 @@ impl Piece {
             is_last: true,
             progress: Progress::Open,
             is_outdated: false,
+            key_search: None,
+            collector: None,
         }
+    }
+
+    pub(super) fn searching(self, key_search: Option<Arc<KeySearch>>) -> Self {
+        // A follower would make a stretch of each few records.
+        let collecting = key_search.as_ref().filter(|_| self.cursor.end < NO_END);
+        let collector = collecting.and_then(|search| search.collector(self.start)).map(Box::new);
+        Self { key_search, collector, ..self }
     }
 
     /// Returns a piece with some of this one's offsets.
     pub(crate) fn window(&self, offsets: Range<Offset>) -> Self {
         let limit = if offsets.end == self.cursor.end { self.limit } else { offsets.end };
-        Self::new(self.lane, self.snapshot.clone(), offsets, limit)
+        Self::new(self.lane, self.snapshot.clone(), offsets, limit).searching(self.key_search.clone())
     }
 
     /// Opens a piece without an end again, since its log may have grown.
@@ -110,6 +126,23 @@ impl Piece {
         self.cursor.next..self.cursor.end
     }
 
+    /// The offsets that are not read, since they can't have the wanted key.
+    pub(crate) fn skips(&self) -> &Ranges {
+        self.key_search.as_ref().map_or(Ranges::NONE, |search| &search.skips)
+    }
+
+    /// Returns the next offsets that have to be read without a break.
+    pub(super) fn next_wanted(&self) -> Range<Offset> {
+        self.skips().first_outside(self.offsets())
+    }
+
+    /// Counts the offsets that have to be read up to the current end of the log.
+    pub(crate) fn count_wanted(&self) -> u64 {
+        let Range { start, end } = self.offsets();
+        let end = if end == NO_END { self.snapshot.end().unwrap_or(start) } else { end };
+        self.skips().count_outside(start..end)
+    }
+
     /// Returns consecutive pieces that threads can read side by side. `threads` is the number of those that have no other partition.
     pub(super) fn split(self, threads: usize) -> impl Iterator<Item = Self> + Send {
         let Range { start, end } = self.offsets();
@@ -125,7 +158,8 @@ impl Piece {
         let mut rest = Some(self);
         std::iter::from_fn(move || {
             let mut piece = rest.take()?;
-            if let Some(cut) = cuts.find(|cut| *cut > piece.cursor.next) {
+            let first = piece.next_wanted().start;
+            if let Some(cut) = cuts.find(|cut| *cut > first) {
                 rest = Some(Self { start: piece.start, ..piece.window(cut..end) });
                 (piece.cursor.end, piece.is_last) = (cut, false);
             }
@@ -138,7 +172,8 @@ impl Piece {
         let (partition, Range { start, end }) = (&self.snapshot.partition, self.offsets());
         let is_divisible =
             threads > 1 && partition.makes_segments() && !self.is_outdated && self.start < start;
-        let run = is_divisible.then(|| partition.fetch_segment(start..end).ok())???;
+        let run = (is_divisible && self.key_search.is_none())
+            .then(|| partition.fetch_segment(start..end).ok())???;
         // An answer has no index, so each piece passes over the batches before it.
         let is_whole = run.base == start && !run.is_active() && run.next_segment_offset() <= end;
         let count = i64::try_from((run.stored_len().ok()? / SHARED_ANSWER_BYTES).min(threads as u64))
@@ -167,7 +202,8 @@ impl Piece {
             Err(error) => turn.gaps.extend(self.recover(&error, W::DONE)),
         }
         turn.offsets.end = self.cursor.next.min(self.cursor.end).max(from);
-        self.turn_bytes = Some(turn.read_bytes);
+        // After skipped offsets, the source has to be told again.
+        self.turn_bytes = (self.next_wanted().start <= self.cursor.next).then_some(turn.read_bytes);
         if self.is_last {
             self.snapshot.partition.release(self.start..self.cursor.next);
         }
@@ -187,32 +223,17 @@ impl Piece {
         let end = self.cursor.end;
         // A local piece is read one step beyond its last batch, since no other piece would meet damage there.
         let last_wanted = if self.is_fetched() || end == self.limit { end.plus(-1) } else { end };
-        let is_full = |turn: &Turn<_>| work.is_full(&turn.output) || turn.read_bytes >= 2 * PIECE_BYTES;
         loop {
-            let mut expected = self.cursor.next;
-            let stop = self.cursor.read_segment(
-                &self.snapshot.listed_anew(),
-                W::SCHEMAS,
-                &mut |reader, batch, position| {
-                    turn.read_bytes += batch.bytes.len() as u64;
-                    turn.lacks_offsets |= batch.header.lacks_offsets(expected..end);
-                    expected = batch.header.last_offset.next();
-                    let damage = match batch.header.base_offset {
-                        Some(first) if first >= end => None,
-                        _ => {
-                            turn.last_batch = Some(LastBatch::of(&batch.header));
-                            work.add(
-                                InBatch { lane: self.lane, reader, batch, position, end, workspace },
-                                &mut turn.output,
-                            )?
-                        }
-                    };
-                    Ok(Taken { damage, is_enough: batch.header.last_offset >= last_wanted || is_full(turn) })
-                },
-            );
-            turn.gaps.append(&mut self.cursor.gaps);
-            let stop = stop?;
-            turn.lacks_offsets |= expected < self.cursor.next.min(end);
+            let wanted = self.next_wanted();
+            if wanted.start > self.cursor.next {
+                self.skip_to(wanted.start);
+                if wanted.start > last_wanted || wanted.start == end && !self.is_last {
+                    self.progress = Progress::Done;
+                    return Ok(());
+                }
+            }
+            let last = if wanted.end < end { wanted.end.plus(-1) } else { last_wanted };
+            let stop = self.read_batches(work, workspace, turn, wanted.end, last)?;
             if let Some(rest) = work.unfinished(&turn.output) {
                 self.cursor.go_back_to(rest);
                 return Ok(());
@@ -222,9 +243,64 @@ impl Piece {
                 self.progress = Progress::Done;
             }
             // The next answer of a cluster arrives while the other partitions have their turns.
-            if !self.is_open() || is_full(turn) || self.is_fetched() && stop == Stop::NextSegment {
+            let needs_answer = stop == Stop::NextSegment || self.cursor.next > last;
+            if !self.is_open() || is_full(work, turn) || self.is_fetched() && needs_answer {
                 return Ok(());
             }
+        }
+    }
+
+    /// Reads on in the current segment, at most up to the batch with the offset `last`. A live cluster is fetched ahead up to `until`.
+    fn read_batches<W: Work>(
+        &mut self,
+        work: &W,
+        workspace: &mut Workspace,
+        turn: &mut Turn<W::Output>,
+        until: Offset,
+        last: Offset,
+    ) -> Result<Stop, ViewError> {
+        let Range { start: mut expected, end } = self.offsets();
+        let snapshot = self.snapshot.listed_anew();
+        let stop =
+            self.cursor.read_segment_until(until, &snapshot, W::SCHEMAS, &mut |reader, batch, position| {
+                turn.read_bytes += batch.bytes.len() as u64;
+                turn.lacks_offsets |= batch.header.lacks_offsets(expected..end);
+                expected = batch.header.last_offset.next();
+                let add = |workspace: &mut Workspace| {
+                    if batch.header.base_offset.is_some_and(|first| first >= end) {
+                        return Ok(None);
+                    }
+                    turn.last_batch = Some(LastBatch::of(&batch.header));
+                    work.add(
+                        InBatch { lane: self.lane, reader, batch, position, end, workspace },
+                        &mut turn.output,
+                    )
+                };
+                let damage = collecting_keys(self.collector.as_deref_mut(), reader, batch, workspace, add)?;
+                let has_many_keys = self.collector.as_ref().is_some_and(|collector| collector.is_full());
+                Ok(Taken {
+                    damage,
+                    is_enough: batch.header.last_offset >= last || is_full(work, turn) || has_many_keys,
+                })
+            });
+        self.hand_keys_over(stop.is_ok() && self.cursor.gaps.is_empty());
+        turn.gaps.append(&mut self.cursor.gaps);
+        turn.lacks_offsets |= stop.is_ok() && expected < self.cursor.next.min(end);
+        stop
+    }
+
+    fn skip_to(&mut self, offset: Offset) {
+        self.cursor.skip_to(offset);
+        self.hand_keys_over(false);
+    }
+
+    /// Adds the keys of the last batches to the index, if no batch before or after them was left out.
+    fn hand_keys_over(&mut self, are_whole: bool) {
+        let Some((search, collector)) = self.key_search.as_ref().zip(self.collector.as_mut()) else { return };
+        if !are_whole {
+            collector.restart(self.cursor.next);
+        } else if !search.learn(collector) {
+            self.collector = None;
         }
     }
 
@@ -263,6 +339,7 @@ impl Piece {
                 format!("not {done} from offset {next}: {error}"),
             ));
         };
+        self.hand_keys_over(false);
         self.progress = if deleted.end < end { Progress::Open } else { Progress::Done };
         if deleted.is_empty() {
             return None;
@@ -275,6 +352,29 @@ impl Piece {
     fn gap(&self, cause: Cause, offsets: Range<Offset>, text: String) -> Gap {
         Gap::at(self.snapshot.partition.origin.path(), cause, text).with_offsets(offsets)
     }
+}
+
+fn is_full<W: Work>(work: &W, turn: &Turn<W::Output>) -> bool {
+    work.is_full(&turn.output) || turn.read_bytes >= 2 * PIECE_BYTES
+}
+
+/// Calls `work`, and adds the keys of the batch to the collector. Both share one decompression.
+fn collecting_keys<T>(
+    collector: Option<&mut Collector>,
+    reader: &BatchReader<'_>,
+    batch: &Batch<'_>,
+    workspace: &mut Workspace,
+    work: impl FnOnce(&mut Workspace) -> Result<T, LogError>,
+) -> Result<T, LogError> {
+    let Some(collector) = collector else { return work(workspace) };
+    workspace.decoder.begin_reuse();
+    let done = work(workspace);
+    let limits = reader.segment.limits();
+    let collected =
+        reader.with_memory(batch, &mut workspace.decoder, |decoder| collector.add(batch, decoder, &limits));
+    workspace.decoder.end_reuse();
+    collected?.map_err(|error| reader.error(error))?;
+    done
 }
 
 /// Returns the offsets within `wanted` at which pieces of a segment begin.

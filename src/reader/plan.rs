@@ -8,12 +8,14 @@ use crate::catalog::Tree;
 use crate::fs::mounted::Fs;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
+use crate::log::keys::Ranges;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::reader::bounds::Bound;
 use crate::reader::piece::{NO_END, Piece};
 use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
+use crate::view::find::key_search::KeySearch;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -26,6 +28,15 @@ pub(crate) struct Wanted {
     pub(crate) passes_open_transactions: bool,
     pub(crate) from: Option<Bound>,
     pub(crate) to: Option<Bound>,
+    /// The caller may need only a few of these records. Then a tiered store is spared the requests for its other uploads.
+    pub(crate) few: Option<Few>,
+}
+
+/// A number of records at one end of a range.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Few {
+    First(u64),
+    Last(u64),
 }
 
 /// The offsets to read of one partition.
@@ -36,6 +47,15 @@ pub(crate) struct Plan {
     /// The wanted end, which may lie beyond the log.
     pub(crate) limit: Offset,
     pub(crate) gaps: Vec<Gap>,
+    /// See [`use_key_index`].
+    pub(crate) key_search: Option<Arc<KeySearch>>,
+}
+
+/// Lets the pieces of these plans skip batches without this key. Only for a caller that needs no other record, and no marker.
+pub(crate) fn use_key_index<'a>(plans: impl Iterator<Item = &'a mut Plan>, key: &[u8]) {
+    let plans = Vec::from_iter(plans.filter(|plan| !plan.offsets.is_empty()));
+    let searches = KeySearch::in_all(&Vec::from_iter(plans.iter().map(|plan| &plan.snapshot)), key);
+    plans.into_iter().zip(searches).for_each(|(plan, search)| plan.key_search = search);
 }
 
 /// Plans all partitions in a few round trips. A partition that can't be read has a gap in the place of its plan.
@@ -98,7 +118,7 @@ fn plan_after(
 impl Wanted {
     /// All records of a partition.
     pub(crate) const fn all(view: Arc<PartitionView>, isolation: Isolation) -> Self {
-        Self { view, isolation, passes_open_transactions: false, from: None, to: None }
+        Self { view, isolation, passes_open_transactions: false, from: None, to: None, few: None }
     }
 
     /// The records that a restore would take.
@@ -120,6 +140,7 @@ impl Wanted {
             Some(bound @ (Bound::Offset(_) | Bound::Commit(_))) => bound.offset(&snapshot)?,
             Some(Bound::Latest) | None => NO_END,
         };
+        let Range { start: from, end: limit } = self.narrowed(&snapshot, from..limit)?;
         if snapshot.partition.compare_uploads(from.plus(-1)..limit)? {
             return self.plan(tree);
         }
@@ -145,7 +166,26 @@ impl Wanted {
             gaps.extend(snapshot.gaps_after(&wanted)?);
         }
         // The listing would keep segments in memory until all partitions are read.
-        Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, gaps })
+        Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, gaps, key_search: None })
+    }
+
+    fn narrowed(
+        &self,
+        snapshot: &Snapshot,
+        Range { start, end }: Range<Offset>,
+    ) -> Result<Range<Offset>, LogError> {
+        let is_store =
+            snapshot.partition.has_far_files() && snapshot.segments()?.iter().any(|one| one.is_tiered());
+        Ok(match self.few.filter(|_| is_store) {
+            Some(Few::First(count)) => {
+                let next = snapshot.nth_at(start, count)?;
+                start..next.map_or(end, |next| next.min(end))
+            }
+            Some(Few::Last(count)) if end == NO_END => {
+                snapshot.nth_from_end(count)?.map_or(start, |first| first.max(start))..end
+            }
+            Some(Few::Last(_)) | None => start..end,
+        })
     }
 
     /// Whether the user has named a range that reaches back before the first record.
@@ -190,6 +230,11 @@ impl Wanted {
 }
 
 impl Plan {
+    /// See [`Piece::skips`].
+    pub(crate) fn skips(&self) -> &Ranges {
+        self.key_search.as_ref().map_or(Ranges::NONE, |search| &search.skips)
+    }
+
     /// Names the wanted offsets that `read_committed` can't show yet.
     pub(crate) fn behind_open_transaction(&self) -> Option<Gap> {
         let end = Snapshot::new(self.snapshot.view().clone()).end().ok()?.min(self.limit);
@@ -203,17 +248,19 @@ impl Plan {
 
     /// Returns the piece that reads the offsets; `None` if there are none.
     pub(crate) fn into_piece(self, lane: usize) -> Option<Piece> {
-        (!self.offsets.is_empty()).then(|| Piece::new(lane, self.snapshot, self.offsets, self.limit))
+        (!self.offsets.is_empty())
+            .then(|| Piece::new(lane, self.snapshot, self.offsets, self.limit).searching(self.key_search))
     }
 
     /// Returns a piece that reads only some of the offsets.
     pub(crate) fn window(&self, lane: usize, offsets: Range<Offset>) -> Piece {
         Piece::new(lane, self.snapshot.clone(), offsets.clone(), offsets.end)
+            .searching(self.key_search.clone())
     }
 
     /// Returns a piece that goes on with new records.
     pub(crate) fn into_endless_piece(self, lane: usize) -> Piece {
-        Piece::new(lane, self.snapshot, self.offsets.start..NO_END, NO_END)
+        Piece::new(lane, self.snapshot, self.offsets.start..NO_END, NO_END).searching(self.key_search)
     }
 }
 

@@ -115,6 +115,6 @@ fn announce_next(pieces: &[Piece]) -> usize {
     };
     let count = pieces.iter().take_while(fits).count();
     let new = pieces[..count].iter().filter(|piece| piece.turn_bytes.is_none());
-    announce(new.map(|piece| (&*piece.snapshot.partition, piece.offsets())));
+    announce(new.map(|piece| (&*piece.snapshot.partition, piece.next_wanted())));
     count
 }

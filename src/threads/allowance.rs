@@ -1,9 +1,10 @@
-//! Limits the bytes that one request of a mount downloads before it answers (`download_limit`).
+//! Limits the bytes that one request of a mount downloads before it answers (`download_limit`), and tells whether its program still waits.
 //!
 //! A request reaches the network through layers that all requests share. So the allowance belongs to its thread, and helper threads
 //! take it over. A source refuses a download only where a network error could occur too, so no caller takes that for the end of a log.
 
 use std::cell::RefCell;
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +19,15 @@ thread_local!(static CURRENT: RefCell<Allowance> = const { RefCell::new(Allowanc
 
 /// The downloads of one request. Clones share their count.
 #[derive(Debug, Clone)]
-pub(crate) struct Allowance(Option<Arc<Account>>);
+pub(crate) struct Allowance {
+    account: Option<Arc<Account>>,
+    caller: Option<Arc<dyn Caller>>,
+}
+
+/// The program that has sent a request.
+pub(crate) trait Caller: Debug + Send + Sync {
+    fn is_waiting(&self) -> bool;
+}
 
 #[derive(Debug, Default)]
 struct Account {
@@ -32,10 +41,11 @@ struct Account {
 pub(crate) struct Entered(Allowance);
 
 impl Allowance {
-    pub(crate) const UNLIMITED: Self = Self(None);
+    pub(crate) const UNLIMITED: Self = Self { account: None, caller: None };
 
-    pub(crate) fn new(limit_bytes: Option<u64>) -> Self {
-        Self(limit_bytes.map(|limit_bytes| Arc::new(Account { limit_bytes, ..Account::default() })))
+    pub(crate) fn new(limit_bytes: Option<u64>, caller: Arc<dyn Caller>) -> Self {
+        let account = limit_bytes.map(|limit_bytes| Arc::new(Account { limit_bytes, ..Account::default() }));
+        Self { account, caller: Some(caller) }
     }
 
     pub(crate) fn of_thread() -> Self {
@@ -54,17 +64,22 @@ impl Drop for Entered {
     }
 }
 
+/// Whether the program of the thread's request has stopped waiting.
+pub(crate) fn is_abandoned() -> bool {
+    Allowance::of_thread().caller.is_some_and(|caller| !caller.is_waiting())
+}
+
 /// Says how many more stored bytes the thread's request has to read. Too many are refused only at the next download, since the cache
 /// may have them all.
 pub(crate) fn expect(rest_bytes: impl FnOnce() -> u64) {
-    let Allowance(Some(account)) = Allowance::of_thread() else { return };
+    let Some(account) = Allowance::of_thread().account else { return };
     let total = rest_bytes().saturating_add(account.spent_bytes.load(Ordering::Relaxed));
     account.expected_bytes.store(total, Ordering::Relaxed);
 }
 
 /// Counts a download. A request doesn't choose the size of a fetch, so the one that crosses the limit is still allowed.
 pub(crate) fn spend(bytes: u64) -> io::Result<()> {
-    let Allowance(Some(account)) = Allowance::of_thread() else { return Ok(()) };
+    let Some(account) = Allowance::of_thread().account else { return Ok(()) };
     let expected_bytes = account.expected_bytes.load(Ordering::Relaxed);
     let amount = if expected_bytes > account.limit_bytes {
         format!("about {}, which is more", HumanBytes(expected_bytes))

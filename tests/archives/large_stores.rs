@@ -252,6 +252,7 @@ fn the_last_record_takes_no_more_requests_among_ten_times_the_segments() {
         [
             "tail -n 1 s3://logs/store t".to_owned(),
             "tail -n 1 s3://logs/store t/0/log".to_owned(),
+            "tail -n 1 --format txt s3://logs/store t".to_owned(),
             format!("cat --from {last} s3://logs/store t"),
             format!("cat --from @{time} s3://logs/store t"),
             format!("cat s3://logs/store t/0/by-time/{time}...txt"),
@@ -259,6 +260,19 @@ fn the_last_record_takes_no_more_requests_among_ten_times_the_segments() {
         .map(|command| {
             let answer = server.ask(&command);
             assert_eq!((answer.status, answer.output), (0, format!("t {last}\n")), "{command}");
+            answer.requests
+        })
+    });
+    assert!(small.iter().zip(large).all(|(small, large)| large <= small + 2), "{small:?}, then {large:?}");
+}
+
+#[test]
+fn the_first_record_takes_no_more_requests_among_ten_times_the_segments() {
+    let [small, large] = [40, 400].map(|segments| {
+        let server = with_segments(segments).serve();
+        ["head -n 1 s3://logs/store t", "cat s3://logs/store t/0/head-1"].map(|command| {
+            let answer = server.ask(command);
+            assert_eq!((answer.status, &*answer.output), (0, "t 0\n"), "{command}");
             answer.requests
         })
     });
@@ -313,6 +327,8 @@ fn an_upload_is_read_to_its_end_once_the_one_within_it_is_superseded() {
     for command in [
         "tail -n 3 s3://logs/store t",
         "tail -n 3 s3://logs/store t/0/log",
+        "tail -n 3 --format txt s3://logs/store t",
+        "head -n 3 --from 1 s3://logs/store t",
         "cat s3://logs/store t/0/tail-3",
         "cat s3://logs/store t/0/by-offset/last-3...txt",
     ] {

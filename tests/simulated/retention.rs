@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::common::model::Numbers;
 use crate::common::process::Run;
 use crate::common::script::{bash, sh};
-use crate::common::shown::ShownRecord;
+use crate::common::shown::{ShownRecord, text};
 use crate::common::simulated::{Fault, Log, SimulatedCluster, record};
 use crate::common::size::scaled;
 
@@ -256,6 +256,21 @@ fn a_table_is_that_of_one_state_of_each_log_or_it_is_a_fault() {
     }
 }
 
+#[test]
+fn the_file_of_a_table_lacks_no_key_that_is_updated_and_compacted_during_its_scan() {
+    for seed in 0..scaled(10) {
+        let case = Case::new(&mut Numbers::new(seed), 1, Change { appended: 30, compacts: true, start: 0 });
+        let fs = super::open(&case.cluster, case.directory.path());
+        let output = match seed % 2 {
+            0 => text(&fs, "t/table.jsonl"),
+            _ => (0..PARTITIONS).map(|partition| text(&fs, &format!("t/{partition}/table.jsonl"))).collect(),
+        };
+        for (rows, all) in offsets_in(&output).iter().zip(&case.records) {
+            assert!([table(&all[..RECORDS as usize]), table(all)].contains(rows), "seed {seed}: {rows:?}");
+        }
+    }
+}
+
 /// So many offsets make each partition a wave of its own.
 fn wide_partitions() -> SimulatedCluster {
     let cluster = SimulatedCluster::start(3, 0);
@@ -299,4 +314,14 @@ fn a_table_warns_if_its_scan_outlasts_the_tombstones() {
         let (status, _, said) = bash(directory.path(), &format!("topicfs cat {} t/0/table", cluster.spec()));
         assert_eq!((status, said.contains("may have keys whose tombstones")), (0, warns), "{said}");
     }
+}
+
+#[test]
+#[ignore = "waits for a slow cluster"]
+fn a_long_scan_warns_of_tombstones_if_the_user_may_not_read_their_time() {
+    let (cluster, directory) = (wide_partitions(), tempfile::tempdir().unwrap());
+    cluster.with(|state| state.faults = vec![Fault::Delay(ApiKey::Fetch, 15_100)]);
+    let script = format!("topicfs cat -o cluster_timeout=60s {} t/0/table", cluster.spec());
+    let (status, _, said) = bash(directory.path(), &script);
+    assert!(status == 0 && said.contains("If delete.retention.ms is lower"), "{said}");
 }

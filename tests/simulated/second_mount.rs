@@ -57,9 +57,11 @@ fn maps_times_transactions_and_keys_are_not_made_again() {
     assert!(first.starts_with(&(before.clone() + &aborted + &committed)), "{first}");
     assert!(first.contains(&(before + &committed)) && measured > 0.0, "{first}");
     let files = saved(cache.path());
-    for kind in ["-all", "-committed-", "-transactions", "-keys", "-times"] {
+    for kind in ["-all", "-committed-", "-transactions", "-times"] {
         assert!(files.keys().filter(|name| name.contains(kind)).count() > 1, "{kind}: {files:?}");
     }
+    // One index has the keys of all runs.
+    assert_eq!(files.keys().filter(|name| name.contains("-keys")).count(), 1, "{files:?}");
     assert_eq!(mount_and_read(&cluster, cache.path(), &paths), (first, 0.0));
     assert_eq!(saved(cache.path()), files);
 }

@@ -1,9 +1,13 @@
 //! Each command of the README that reads a cluster either costs the same on ten times the records, or shows its progress.
 
 use super::{Running, size_after};
-use crate::common::mounted::has;
+use crate::common::mounted::{Mounted, has, wait_until};
+use crate::common::process::Run;
+use crate::common::reader::Reader;
+use crate::common::script::bash;
 use crate::common::simulated::computed::{BATCH_RECORDS, LINE_BYTES, TERABYTE};
 use crate::common::simulated::{BROKERS, SimulatedCluster, Traffic};
+use crate::common::store::Store;
 
 const PARTITIONS: usize = 24;
 /// Offsets and metadata expire, so a slow run asks for them again.
@@ -79,6 +83,48 @@ fn a_question_costs_the_same_on_ten_times_the_records() {
     }
 }
 
+/// Runs a script in a new mount of so many terabytes.
+fn cost_in_mount(terabytes: i64, script: &str) -> Option<Traffic> {
+    let cluster = cluster_of(terabytes);
+    let mounted = Mounted::new(cluster.spec())?;
+    let (status, _, said) = bash(mounted.point(), script);
+    assert_eq!((status, &*said), (0, ""), "{script}");
+    Some(cluster.take_traffic())
+}
+
+#[test]
+#[ignore = "mounts ten terabytes"]
+fn a_question_in_a_mount_costs_the_same_on_ten_times_the_records() {
+    for script in [
+        "tail -n 3 t/0/log",
+        "jq -c '[.offset, .key]' t/0/tail-2.jsonl",
+        "head -n 2 t/by-time/2026-11-28T10.txt",
+        "head -n 2 t/0/by-time/2023-11-14T22.txt",
+    ] {
+        let [Some(small), Some(large)] = [1, 10].map(|terabytes| cost_in_mount(terabytes, script)) else {
+            return;
+        };
+        assert!(small.batch_bytes.max(large.batch_bytes) <= 8 << 20, "{script}: {small:?}, {large:?}");
+        assert!(large.requests <= small.requests + SPARE_REQUESTS, "{script}: {small:?}, {large:?}");
+    }
+}
+
+#[test]
+#[ignore = "mounts ten terabytes"]
+fn a_look_up_by_key_in_a_mount_shows_the_size_of_its_scan() {
+    for terabytes in [1, 10] {
+        let cluster = cluster_of(terabytes);
+        let Some(mounted) = Mounted::with(cluster.spec(), "max_rate=4M,download_limit=100T") else { return };
+        let _waiter = Reader::start(&["cat"], &mounted.path("t/by-key/order-5511.jsonl"));
+        let size = (terabytes * TERABYTE) as f64 * LINE_BYTES as f64 / PARTITIONS as f64;
+        wait_until("the size of the first partition is shown", || {
+            let builds = std::fs::read_to_string(mounted.path(".topicfs/builds")).unwrap();
+            let total = builds.split('\t').nth(3).and_then(|bytes| bytes.parse::<f64>().ok());
+            total.is_some_and(|total| (0.9..1.1).contains(&(total / size)))
+        });
+    }
+}
+
 fn check_scan(terabytes: i64, command: &str, advice: &str) {
     let cluster = cluster_of(terabytes);
     let script = script(&cluster, &format!("{command} -o max_rate=4M > /dev/null"));
@@ -106,5 +152,25 @@ fn a_scan_shows_its_size_and_how_to_narrow_it() {
                 scope.spawn(move || check_scan(terabytes, command, advice));
             }
         });
+    }
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn the_search_of_a_backups_history_shows_its_size() {
+    let Some(store) = Store::start().filter(|_| has("script")) else { return };
+    for megabytes in [20, 200] {
+        let (cluster, directory) =
+            (SimulatedCluster::computed(1, megabytes * 1000), tempfile::tempdir().unwrap());
+        let backup = format!("s3://logs/of-{megabytes}");
+        store.sh(directory.path(), &format!("topicfs backup {} {backup}", cluster.spec())).succeed();
+        let login = store.sh(directory.path(), "env | grep ^AWS_ | xargs").succeed();
+        let search =
+            format!("{} topicfs cat -o max_rate=2M --key order-4711 {backup}/history t", login.trim());
+        let shown = Running::on_terminal(&search).wait_for(" left");
+        assert!(
+            (0.9..1.1).contains(&(size_after(" of about ", &shown) / (megabytes as f64 * 1e6))),
+            "{shown}"
+        );
     }
 }

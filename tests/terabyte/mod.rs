@@ -4,6 +4,7 @@ mod costs;
 mod keys;
 mod progress;
 mod rate;
+mod second_key;
 
 use std::fs::{self, File};
 use std::path::Path;

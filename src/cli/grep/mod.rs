@@ -29,6 +29,7 @@ use super::{choice, job, logging, output, paths};
 use crate::fs::narrowing;
 use crate::log::pattern::Pattern;
 use crate::mount::sys::{self, SignalSet};
+use crate::reader::piece::Piece;
 use crate::threads::progress::{Step, Total};
 use report::Report;
 use request::Request;
@@ -55,7 +56,7 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     fs.source.begin_scan();
     let mut session = Session::new(&fs, &request, &report)?;
     let pieces = session.add_partitions()?;
-    let total = Total::ScannedOffsets(report.lock().all_offsets);
+    let total = Total::ScannedOffsets(pieces.iter().map(Piece::count_wanted).fold(0, u64::saturating_add));
     let _step = Step::begin("searching", total)
         .advising(narrowing::of_search(&fs.options, &request.search.query.condition));
     let searched = match args.newest_first {

@@ -154,7 +154,8 @@ impl Backward {
 
     fn begin_window(&mut self) -> Option<Piece> {
         let unread = self.unread.as_ref().filter(|_| self.needs_window())?;
-        let offsets = unread.end.plus(-self.window_offsets).max(unread.start)..unread.end;
+        let offsets =
+            self.whole.skips().go_back(unread.end, self.window_offsets).max(unread.start)..unread.end;
         self.window = Some(Window { offsets: offsets.clone(), first_time: None });
         Some(self.whole.window(offsets))
     }
@@ -179,7 +180,8 @@ impl Backward {
             return;
         }
         let Range { start, end } = window.offsets;
-        self.window_offsets = end.0.saturating_sub(start.0).saturating_mul(2).max(MIN_OFFSETS);
+        let searched = self.whole.skips().count_outside(start..end).cast_signed();
+        self.window_offsets = searched.saturating_mul(2).max(MIN_OFFSETS);
         self.newest_unread = window.first_time.unwrap_or(self.newest_unread);
         self.window = None;
         // A cluster that refuses one window would refuse the others.

@@ -43,7 +43,7 @@ pub(super) struct Report {
     deleted: Deletions,
     pub(super) is_complete: bool,
     may_have_binary_data: bool,
-    pub(super) all_offsets: u64,
+    all_offsets: u64,
 }
 
 struct Coverage {

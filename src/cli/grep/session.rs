@@ -118,7 +118,13 @@ impl<'a> Session<'a> {
 
     fn plan(&mut self, wanted: Vec<Wanted>) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
         let Some(bookmark) = self.bookmark.as_mut().filter(|_| !wanted.is_empty()) else {
-            return Ok(plan::plan(self.fs, &wanted));
+            let mut plans = plan::plan(self.fs, &wanted);
+            // The neighbours of a hit have other keys.
+            let Search { query, context, .. } = &self.request.search;
+            if let Some(key) = query.condition.key().filter(|_| *context == [0, 0]) {
+                plan::use_key_index(plans.iter_mut().flatten(), key);
+            }
+            return Ok(plans);
         };
         let plans = bookmark.plan(self.fs, wanted)?;
         bookmark.begin(self.fs, &plans)?;

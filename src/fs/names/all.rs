@@ -133,7 +133,7 @@ pub(super) fn by_key_child(
     };
     let is_searched = |snapshot: &Snapshot| !ruled_out.contains(&snapshot.partition.name);
     let snapshots = Vec::from_iter(all.iter().filter(|snapshot| is_searched(snapshot)).cloned());
-    let _step = narrowing::begin_indexing(call, &snapshots);
+    let _step = narrowing::begin_indexing(call, &snapshots)?;
     announce(merging::in_buckets(&snapshots).map(|partition| (partition, ALL_OFFSETS)));
     by_key::first_meaning(&snapshots, &named, |wanted| {
         if let RecordForm::Rendered(format) = form {

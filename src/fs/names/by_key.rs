@@ -45,7 +45,7 @@ pub(super) fn child(
     }
     let snapshots = [call.snapshot(key)?];
     let [snapshot] = &snapshots;
-    let _step = narrowing::begin_indexing(call, &snapshots);
+    let _step = narrowing::begin_indexing(call, &snapshots)?;
     first_meaning(&snapshots, &named, |wanted| match form {
         RecordForm::Rendered(format) => snapshot
             .range_of_key(wanted)?
@@ -74,7 +74,7 @@ pub(super) fn first_meaning(
     }
     let mut may_show = false;
     for snapshot in snapshots {
-        may_show = may_show || snapshot.view().may_show_key(name)?;
+        may_show = may_show || snapshot.may_show_key(name)?;
     }
     let schemas = first.renderer.schemas.as_ref().filter(|_| may_show).ok_or(FsError::NotFound)?;
     // Indexing finds the schemas in which the name is spelled.

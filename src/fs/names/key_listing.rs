@@ -12,6 +12,7 @@ use crate::fs::names::inodes::{Entry, Inodes};
 use crate::fs::names::key_names;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey, ROOT_INO};
 use crate::view::find::key_list::{KeysAt, LiveKey};
+use crate::view::find::key_search;
 use crate::view::formats::format::Formats;
 use crate::view::records::partition_view::PartitionView;
 
@@ -83,7 +84,10 @@ impl KeyListing {
             let snapshot = call.snapshot(&key)?;
             Ok(Part { at: snapshot.keys_at()?, view: snapshot.view().clone(), key })
         };
-        let parts = call.partitions_in(directory).into_iter().map(part).collect::<Result<_, FsError>>()?;
+        let keys = call.partitions_in(directory);
+        let snapshots = keys.iter().map(|key| call.snapshot(key)).collect::<Result<Vec<_>, _>>()?;
+        key_search::prepare_look_ups(&Vec::from_iter(snapshots.iter().map(|snapshot| &**snapshot)))?;
+        let parts = keys.into_iter().map(part).collect::<Result<_, FsError>>()?;
         let formats = call.options.formats.clone();
         Ok(Self { directory: directory.clone(), formats, parts, page: Mutex::default() })
     }

@@ -1,7 +1,7 @@
 //! Lets requests wait for indexes, and for measurements that read much of the source.
 //!
 //! These run in the background with idle I/O priority, so that a broker on the same disk isn't slowed down. They go on
-//! if the caller gives up, so that the next request finds the result.
+//! if the caller gives up, so that the next request finds the result. Only the download for an index of keys ends then.
 
 use std::ffi::OsStr;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -129,7 +129,12 @@ impl Waiting<'_> {
             {
                 self.building(key)
             }
-            Node::OfAll(_, AllItem::ByKey) if name != README => self.building_all(&parent),
+            // With a partitioner, only the look-up knows which index it needs.
+            Node::OfAll(_, AllItem::ByKey)
+                if name != README && self.call.options.client.key_partitioner.is_none() =>
+            {
+                self.building_all(&parent)
+            }
             Node::Of(key, Item::Offsets) => self.finding_time(key, name.to_str().unwrap_or_default()),
             _ => Ok(None),
         }
@@ -143,7 +148,8 @@ impl Waiting<'_> {
 
     fn building(&self, key: &PartitionKey) -> Result<Option<Arc<Measurement>>, FsError> {
         let view = self.call.view(key)?;
-        if !view.is_key_index_far()? {
+        // The look-up itself indexes a cluster, so that the partitions share their round trips.
+        if view.partition.is_fetched_on_demand() || !view.is_key_index_far()? {
             return Ok(None);
         }
         // All views of the partition share this index.

@@ -83,7 +83,7 @@ impl Source {
         }
         let [_, typed_end] = self.bounds.of(&view.partition.name);
         let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(typed_end);
-        Wanted { view, isolation, passes_open_transactions, from, to }
+        Wanted { view, isolation, passes_open_transactions, from, to, few: None }
     }
 
     /// Returns the partitions to copy, in order.

@@ -128,6 +128,7 @@ impl Restore<'_> {
                 offsets: offsets[index].clone(),
                 limit: *limit,
                 gaps: Vec::new(),
+                key_search: None,
             };
             rest.into_piece(index).filter(|_| !topic.is_refused)
         };

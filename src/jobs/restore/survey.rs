@@ -84,8 +84,14 @@ impl Restore<'_> {
             remarks.faults.extend(planned.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
             remarks.faults.extend(self.add_partition(topic, &planned)?);
             let piece = |offsets| {
-                plan::Plan { snapshot: planned.snapshot.clone(), offsets, limit: NO_END, gaps: Vec::new() }
-                    .into_piece(lane)
+                plan::Plan {
+                    snapshot: planned.snapshot.clone(),
+                    offsets,
+                    limit: NO_END,
+                    gaps: Vec::new(),
+                    key_search: None,
+                }
+                .into_piece(lane)
             };
             for_ids.extend(piece(planned.offsets.clone()).filter(|_| !ids.is_empty()));
             if topic.source.bounds.has_end() {

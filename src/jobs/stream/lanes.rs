@@ -5,7 +5,7 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
 use crate::reader::bounds::Bound;
-use crate::reader::plan::{Plan, Wanted};
+use crate::reader::plan::{Few, Plan, Wanted};
 use crate::units::{PartitionId, Period};
 use crate::view::find::passing::{Filter, Passing};
 use crate::view::find::table::Rows;
@@ -104,7 +104,14 @@ impl Lane {
             }
             _ => None,
         };
-        Ok(Wanted { from: from.or(of_file), to, ..Wanted::all(view.clone(), *isolation) })
+        let takes_all = request.condition.takes_all() && request.files[self.file].node.is_log();
+        let few = match request.start {
+            _ if !takes_all || request.follows => None,
+            Start::After(0) => (request.limit < u64::MAX).then_some(Few::First(request.limit)),
+            Start::After(_) => None,
+            Start::Last(count) | Start::LastNearby(count) => Some(Few::Last(count)),
+        };
+        Ok(Wanted { from: from.or(of_file), to, few, ..Wanted::all(view.clone(), *isolation) })
     }
 
     /// Leaves out the offsets that the file doesn't have.

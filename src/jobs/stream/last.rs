@@ -151,7 +151,7 @@ impl Search<'_, '_> {
         let may_rank = found.len() < self.count
             || found.peek().is_some_and(|earliest| earliest.0 < (ceiling, lane, end));
         (may_rank && end > plan.offsets.start && !window.has_failed).then(|| {
-            *window = Window::new(end.plus(-len).max(plan.offsets.start), ceiling);
+            *window = Window::new(plan.skips().go_back(end, len).max(plan.offsets.start), ceiling);
             plan.window(lane, window.start..end)
         })
     }

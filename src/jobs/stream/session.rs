@@ -10,6 +10,7 @@ use super::last::{self, Reach};
 use super::merge::{File, Merge, Sink};
 use super::rendering::{Rendered, Rendering, Shape};
 use super::request::{Request, Start};
+use super::tables::Tables;
 use super::verdict::Verdict;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
@@ -127,17 +128,9 @@ pub(crate) fn run(
     let endless = session.catch_up(pieces)?;
     following::follow(fs, &work, endless, &mut session)?;
     session.write_due()?;
-    session.verdict.tables.warn_of_tombstones(fs);
     session.verdict.faults.flush();
     session.bookmark.as_mut().map(Bookmark::save).transpose()?;
     Ok(Outcome { records: session.merge.records(), is_whole: session.verdict.faults.finish() })
-}
-
-/// Counts the offsets that a piece has to read up to the current end of its log.
-fn offsets_left(piece: &Piece) -> u64 {
-    let left = piece.offsets();
-    let end = if left.end == NO_END { piece.snapshot.end().unwrap_or(left.start) } else { left.end };
-    plan::count(&(left.start..end))
 }
 
 impl Session<'_> {
@@ -165,7 +158,7 @@ impl Session<'_> {
             |piece: &Piece| if lanes[piece.lane].rows().is_some_and(|rows| !rows.is_known()) { 2 } else { 1 };
         pieces
             .iter()
-            .map(|piece| offsets_left(piece).saturating_mul(passes(piece)))
+            .map(|piece| piece.count_wanted().saturating_mul(passes(piece)))
             .fold(0, u64::saturating_add)
     }
 
@@ -220,11 +213,15 @@ impl Session<'_> {
         for (plan, lane) in plans.iter_mut().zip(lanes) {
             plan.iter_mut().for_each(|plan| lane.narrow(plan));
         }
+        if let Some(key) = self.key_for_index() {
+            let of_logs = plans.iter_mut().zip(lanes).filter(|(_, lane)| lane.rows().is_none());
+            plan::use_key_index(of_logs.flat_map(|(plan, _)| plan), key);
+        }
         let obeys_start = !self.has_caught_up && self.bookmark.as_ref().is_none_or(Bookmark::is_new);
         if let (Start::Last(count) | Start::LastNearby(count), true) = (self.request.start, obeys_start) {
             let search = Rendering { shape: Shape::Blank, order: Order::Consecutive, ..*self.work };
-            let all =
-                plans.iter().flatten().map(|plan| plan::count(&plan.offsets)).fold(0, u64::saturating_add);
+            let wanted = |plan: &Plan| plan.skips().count_outside(plan.offsets.clone());
+            let all = plans.iter().flatten().map(wanted).fold(0, u64::saturating_add);
             let reach =
                 if matches!(self.request.start, Start::Last(_)) { Reach::WholeLogs } else { Reach::Nearby };
             let may_read_all = reach == Reach::WholeLogs && !self.request.condition.takes_all();
@@ -241,6 +238,14 @@ impl Session<'_> {
         }
         self.bookmark.as_mut().map(|bookmark| bookmark.begin(self.fs, &plans)).transpose()?;
         Ok(plans)
+    }
+
+    /// A bookmark and a split judge each batch. A bounded look back measures its way in the bytes that it has read.
+    fn key_for_index(&self) -> Option<&[u8]> {
+        let Request { condition, split, start, .. } = self.request;
+        condition
+            .key()
+            .filter(|_| self.bookmark.is_none() && split.is_none() && !matches!(start, Start::LastNearby(_)))
     }
 
     /// Reports the gaps that lie in no partition.
@@ -291,7 +296,7 @@ impl Session<'_> {
             let scanned = rows.offsets();
             let offsets = scanned.start.max(piece.offsets().start)..scanned.end;
             if rows.is_known() {
-                self.verdict.tables.add_log(&piece.snapshot.listed_anew(), rows, &mut self.verdict.faults)?;
+                Tables::add_log(&piece.snapshot.listed_anew(), rows, &mut self.verdict.faults)?;
             }
             if !rows.is_known() || offsets.is_empty() {
                 self.merge.close(piece.lane);
@@ -329,7 +334,7 @@ impl Session<'_> {
         let mut waves: Vec<Vec<Piece>> = Vec::new();
         let mut offsets = 0_u64;
         for piece in pieces {
-            let own = offsets_left(&piece);
+            let own = piece.count_wanted();
             offsets = offsets.saturating_add(own);
             let is_merged = |last: &Piece| lanes[last.lane].section() == lanes[piece.lane].section();
             match waves.last_mut() {

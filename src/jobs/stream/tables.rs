@@ -3,41 +3,27 @@
 //! If retention deletes records before a partition's first row is printed, the table still matches the current log. It is a fault if
 //! rows go missing later.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::ops::Range;
-use std::time::Duration;
 
 use super::rendering::Rendered;
-use crate::fs::mounted::Fs;
-use crate::jobs::descriptions::describe;
 use crate::jobs::faults::Faults;
 use crate::log::LogError;
-use crate::log::backup::topics::DEFAULT_TOMBSTONE_TIME;
 use crate::log::gap::Gap;
 use crate::reader::piece::{NO_END, Piece, Turn};
 use crate::units::{Offset, TopicPartition};
 use crate::view::find::table::Rows;
 use crate::view::records::snapshot::Snapshot;
 
-/// The cleaner needs two passes to remove a tombstone. A scan that is shorter than this is not worth a request.
-const SHORT_SCAN: Duration = Duration::from_secs(1);
-
 #[derive(Default)]
 pub(super) struct Tables {
     /// The lanes of which rows were read.
     begun: HashSet<usize>,
-    /// The longest scan that has met compaction, by topic.
-    long_scans: BTreeMap<String, Duration>,
 }
 
 impl Tables {
     /// Notes the changes of a log before its first turn. No turn would reach the offsets that are gone.
-    pub(super) fn add_log(
-        &mut self,
-        snapshot: &Snapshot,
-        rows: &Rows,
-        faults: &mut Faults<'_>,
-    ) -> Result<(), LogError> {
+    pub(super) fn add_log(snapshot: &Snapshot, rows: &Rows, faults: &mut Faults<'_>) -> Result<(), LogError> {
         let name = &snapshot.partition.name;
         let (start, end) = (snapshot.start()?, snapshot.end()?);
         let scanned = rows.offsets();
@@ -51,10 +37,6 @@ impl Tables {
         add_expired(name, rows, rows.requested_start()..first, faults);
         if rows.count(&(end..NO_END)) > 0 {
             faults.add_removed_rows(name);
-        }
-        if let Some(time) = rows.scan_time_if_compacted().filter(|time| *time >= SHORT_SCAN) {
-            let longest = self.long_scans.entry(name.topic.clone()).or_default();
-            *longest = time.max(*longest);
         }
         Ok(())
     }
@@ -80,21 +62,6 @@ impl Tables {
             0 => {}
             _ if self.begun.contains(&piece.lane) => faults.add_deleted(name, deleted),
             _ => add_expired(name, rows, deleted, faults),
-        }
-    }
-
-    /// Warns of the topics whose cleaner may have removed a tombstone before the scan reached it, but after it read the value.
-    pub(super) fn warn_of_tombstones(&self, fs: &Fs) {
-        for (topic, scan_time) in &self.long_scans {
-            let configs = describe(fs, &[topic]).all.pop().and_then(|description| description.configs);
-            let own = configs.and_then(|configs| configs.get("delete.retention.ms")?.parse().ok());
-            let tombstone_time = own.map_or(DEFAULT_TOMBSTONE_TIME, Duration::from_millis);
-            if *scan_time > tombstone_time {
-                tracing::warn!(
-                    "{topic}: reading has taken longer than delete.retention.ms={}, so the table may have keys whose tombstones compaction has removed",
-                    tombstone_time.as_millis()
-                );
-            }
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::view::records::partition_view::PartitionView;
 
 pub(super) struct Verdict<'a> {
     pub(super) faults: Faults<'a>,
-    pub(super) tables: Tables,
+    tables: Tables,
     condition: &'a Condition,
     /// The parts that are wrong without their schemas.
     decoded: Vec<Part>,
@@ -38,7 +38,7 @@ impl<'a> Verdict<'a> {
         let Plan { snapshot, gaps, .. } = plan;
         self.faults.add_gaps(snapshot, gaps);
         if let Filter::Table(rows) = filter {
-            self.tables.add_log(snapshot, rows, &mut self.faults)?;
+            Tables::add_log(snapshot, rows, &mut self.faults)?;
         }
         Ok(())
     }

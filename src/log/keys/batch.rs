@@ -6,6 +6,7 @@ use crate::log::keys::entry::Entry;
 use crate::log::partition::{LocatedBatch, Partition};
 use crate::storage::files::memory;
 use crate::storage::files::read_full;
+use crate::units::Offset;
 
 /// Bytes of the first read. Most batches are smaller.
 const FIRST_READ: usize = 16 * 1024;
@@ -15,11 +16,35 @@ const FIRST_READ: usize = 16 * 1024;
 /// # Errors
 /// If the log can't be read.
 pub fn batch(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch>, LogError> {
+    if partition.is_fetched_on_demand() {
+        return partition.find(entry.offset());
+    }
     // The scan that made the entry has found a sound batch at this position, so try it first.
     match at_place(partition, entry)? {
         Some(found) => Ok(Some(found)),
         None => partition.find(entry.offset()),
     }
+}
+
+/// Like [`batch`], but returns several batches if a service cuts its records anew for each fetch. A live cluster may fetch ahead up to
+/// `until`.
+pub(crate) fn batches(
+    partition: &Partition,
+    entry: &Entry,
+    until: Offset,
+) -> Result<Vec<LocatedBatch>, LogError> {
+    if !partition.is_fetched_on_demand() {
+        return Ok(Vec::from_iter(batch(partition, entry)?));
+    }
+    let mut next = entry.first_fetched_offset().max(partition.log_start()?);
+    let mut all = Vec::new();
+    while next <= entry.offset() {
+        partition.fetch_segment(next..until.max(entry.offset().next()))?;
+        let Some(found) = partition.find(next)? else { break };
+        next = found.header.last_offset.next();
+        all.push(found);
+    }
+    Ok(all)
 }
 
 fn at_place(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch>, LogError> {

@@ -18,8 +18,8 @@ pub struct Entry {
 /// The hash of the entries that mark damage, which may have had any key. They are saved and merged like all others.
 pub(super) const DAMAGE: u64 = 0;
 
-/// The hash of the entries that say that a segment has keys which may name a schema.
-pub(super) const FRAMED: u64 = 1;
+/// The hash of the entries that say that a batch has keys which may name a schema.
+pub(crate) const FRAMED: u64 = 1;
 /// Smaller hashes are not those of keys.
 pub(crate) const FIRST_KEY_HASH: u64 = 2;
 
@@ -51,10 +51,21 @@ impl Entry {
         Position(u64::from(self.position.get()))
     }
 
+    /// Returns the offset of the batch's first record. Only for an entry of a cluster's log, see [`position_of_fetched`].
+    pub(super) fn first_fetched_offset(&self) -> Offset {
+        let distance = (self.offset.get() as u32).wrapping_sub(self.position.get());
+        self.offset().plus(-i64::from(distance))
+    }
+
     /// The sort key of entries.
     pub(super) fn order(&self) -> Order {
         (self.hash.get(), self.offset.get())
     }
+}
+
+/// A fetched batch has no lasting position, so its entries have the lower bits of its first record's offset.
+pub(super) fn position_of_fetched(first: Offset) -> Position {
+    Position(u64::from(first.0 as u32))
 }
 
 /// A hash, then an offset.

@@ -16,7 +16,7 @@ use hashbrown::hash_table::Entry;
 use twox_hash::XxHash3_128;
 use zerocopy::{FromBytes, FromZeros as _, Immutable, IntoBytes};
 
-use super::run::KeySpace;
+use super::space::KeySpace;
 use crate::units::Offset;
 
 /// The keys of one bucket have to fit into memory: 60 MB for a billion keys.

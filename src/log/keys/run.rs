@@ -3,71 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
-use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::entry::{ENTRY_LEN, Entry, Order, order};
-use super::sorted_file::{BLOCK_ENTRIES, Block, SortedFile};
+use super::sorted_file::{BLOCK_ENTRIES, Block, SortedFile, file_len};
+use super::space::{KeySpace, Share};
 use crate::log::segment::{Segment, SegmentUid};
-use crate::storage::cache::room::nameless_in;
 use crate::units::Offset;
-
-/// The memory limit and the directories for files, shared by all key indexes of a mount.
-#[derive(Debug)]
-pub struct KeySpace {
-    max_memory: u64,
-    used: AtomicU64,
-    /// Files are created in the first one that is writable.
-    directories: Vec<PathBuf>,
-}
-
-impl KeySpace {
-    /// Entries above `max_memory` bytes go to nameless files in `directories`.
-    pub const fn new(max_memory: u64, directories: Vec<PathBuf>) -> Self {
-        Self { max_memory, used: AtomicU64::new(0), directories }
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        self.used.load(Ordering::Relaxed) > self.max_memory
-    }
-
-    pub(super) const fn max_memory(&self) -> u64 {
-        self.max_memory
-    }
-
-    /// The number of entries to collect before they are sorted. They need memory in addition to the limit.
-    pub(super) fn chunk(&self) -> usize {
-        let part = usize::try_from(self.max_memory / 8).unwrap_or(usize::MAX) / ENTRY_LEN;
-        part.clamp(1 << 12, 1 << 19)
-    }
-
-    pub(super) fn nameless(&self) -> io::Result<File> {
-        nameless_in(&self.directories)
-    }
-}
-
-/// Memory that counts against the limit until it is dropped.
-#[derive(Debug)]
-struct Share {
-    space: Arc<KeySpace>,
-    bytes: u64,
-}
-
-impl Share {
-    fn new(space: &Arc<KeySpace>, bytes: u64) -> Self {
-        space.used.fetch_add(bytes, Ordering::Relaxed);
-        Self { space: space.clone(), bytes }
-    }
-}
-
-impl Drop for Share {
-    fn drop(&mut self) {
-        self.space.used.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
 
 /// A segment from which a run has entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +29,7 @@ impl CoveredSegment {
 /// Sorted entries of neighbouring segments.
 #[derive(Debug)]
 pub(super) struct Run {
-    /// The segments, in order. There is at least one.
+    /// The segments, in order. The run of a cluster's log names none.
     pub(super) covers: Vec<CoveredSegment>,
     /// The path of the run's file, if it is saved in the cache.
     pub(super) saved_as: Option<PathBuf>,
@@ -131,6 +75,11 @@ impl Run {
         }
     }
 
+    /// Deletes the run from the cache. It stays readable.
+    pub(super) fn remove_file(&self) {
+        self.saved_as.as_ref().inspect(|path| drop(std::fs::remove_file(path)));
+    }
+
     pub(super) fn covers(&self, uid: SegmentUid) -> bool {
         self.covers.iter().any(|cover| cover.uid == uid)
     }
@@ -164,6 +113,11 @@ impl Run {
             }
         }
     }
+}
+
+/// Returns the bytes that these runs take in the cache.
+pub(super) fn saved_len<'a>(runs: impl IntoIterator<Item = &'a Arc<Run>>) -> u64 {
+    runs.into_iter().filter(|run| run.saved_as.is_some()).map(|run| file_len(run.len())).sum()
 }
 
 fn to_index(number: u64) -> usize {

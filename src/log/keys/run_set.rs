@@ -6,20 +6,21 @@ use std::collections::HashSet;
 use std::io;
 use std::sync::Arc;
 
-use super::entry::{DAMAGE, ENTRY_LEN, Entry, FRAMED, sorted};
-use super::hash::hash;
+use super::collector::EntryCollector;
+use super::entry::{ENTRY_LEN, Entry, sorted};
 use super::keying::Keying;
-use super::run::{CoveredSegment, KeySpace, Merged, Run};
+use super::run::{CoveredSegment, Merged, Run, saved_len};
 use super::saved;
-use super::sorted_file::SortedFile;
-use crate::format::batch::{Batch, Decoder};
+use super::sorted_file::{SortedFile, StoredSegment, file_len};
+use super::space::KeySpace;
+use crate::format::batch::Decoder;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::storage::files::memory;
-use crate::threads::progress;
+use crate::threads::{allowance, progress};
 use crate::units::{Offset, Position};
 
 /// Progress is reported after this many bytes.
@@ -41,11 +42,11 @@ pub(super) struct RunSet {
     /// The segment that was active during the last scan, and where the next scan continues.
     at: Option<(SegmentUid, Start)>,
     has_loaded: bool,
-    keying: Keying,
+    keying: Arc<Keying>,
 }
 
 impl RunSet {
-    pub(super) fn new(keying: Keying) -> Self {
+    pub(super) fn new(keying: Arc<Keying>) -> Self {
         Self { keying, ..Self::default() }
     }
 
@@ -55,10 +56,8 @@ impl RunSet {
 
     /// Clears everything, and deletes saved files.
     pub(super) fn discard(&mut self) {
-        for path in self.runs.iter().filter_map(|run| run.saved_as.as_ref()) {
-            let _ = std::fs::remove_file(path);
-        }
-        *self = Self::new(std::mem::take(&mut self.keying));
+        self.runs.iter().for_each(|run| run.remove_file());
+        *self = Self::new(self.keying.clone());
     }
 
     /// Drops the runs of segments that were cut or replaced. Runs of segments that retention deleted may stay: look-ups ignore offsets
@@ -85,9 +84,7 @@ impl RunSet {
             }
             for run in gone {
                 stale.extend(run.covers.iter().map(|cover| cover.uid));
-                if let Some(path) = &run.saved_as {
-                    let _ = std::fs::remove_file(path);
-                }
+                run.remove_file();
             }
         }
         self.scanned.retain(|uid| !stale.contains(uid));
@@ -107,6 +104,11 @@ impl RunSet {
             self.scanned.extend(run.covers.iter().map(|cover| cover.uid));
             self.insert(Arc::new(run));
         }
+        space.note_saved(partition, saved_len(&self.runs));
+    }
+
+    pub(super) fn has_scanned(&self, segment: &Segment) -> bool {
+        self.scanned.contains(&segment.uid)
     }
 
     /// The segments that have to be scanned. The active one is always among them, since it may have grown.
@@ -168,6 +170,7 @@ impl RunSet {
         mut saved: Option<saved::SavedSegment<'_>>,
         read: &(dyn Fn(u64) + Sync),
     ) -> Result<(Start, u64, Tail), LogError> {
+        stop_if_abandoned(segment)?;
         let (file, len) = segment.open()?;
         if let Some(entries) = saved.as_ref().and_then(saved::SavedSegment::load) {
             self.add(space, segment, entries)?;
@@ -175,6 +178,7 @@ impl RunSet {
         }
         let mut scanner = segment.scanner(file, len, start);
         let mut collected = EntryCollector::default();
+        let mut decoder = Decoder::default();
         let mut reported = start;
         let mut report = |at: Start| {
             let bytes = at.position.since(reported.position);
@@ -186,11 +190,11 @@ impl RunSet {
         let tail = loop {
             match scanner.step().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
-                    collected
-                        .add(&self.keying, &batch, position, segment)
-                        .map_err(|error| segment.error(error))?;
-                    memory::check(&mut collected.decoder).map_err(|error| segment.error(error))?;
+                    let added =
+                        collected.add(&self.keying, &batch, &mut decoder, &segment.limits(), |_| position);
+                    added.and_then(|()| memory::check(&mut decoder)).map_err(|error| segment.error(error))?;
                     if position >= due {
+                        stop_if_abandoned(segment)?;
                         report(scanner.at());
                         due = position.plus(STEP_BYTES);
                     }
@@ -326,7 +330,9 @@ impl RunSet {
         }
         let saved_run = cache.and_then(|cache| {
             let covers = joined(runs.get(from..).unwrap_or_default());
-            saved::SavedRun::of(cache, partition, segments, &covers, entries)
+            let len = saved_len(runs.get(..from).unwrap_or_default()) + file_len(entries);
+            saved::SavedRun::of(cache, partition, segments, &covers)
+                .filter(|_| space.reserve(partition, len, cache))
         });
         if saved_run.is_none() && !is_scattered {
             return Ok(());
@@ -346,22 +352,27 @@ impl RunSet {
         let covers = joined(runs);
         let count = runs.iter().map(|run| run.len()).sum();
         let entries = Merged::new(runs, (0, 0))?;
+        // The old files stay open. They go first, so that the cache evicts nothing for the new one.
+        runs.iter().for_each(|run| run.remove_file());
         let (file, saved_as) = match saved_run {
-            None => (SortedFile::write(space.nameless()?, &[], count, entries)?, None),
+            None => (SortedFile::write::<StoredSegment>(space.nameless()?, &[], count, entries)?, None),
             Some(saved_run) => {
                 let (file, path) = saved_run.write(count, entries)?;
                 (file, Some(path))
             }
         };
-        for path in runs.iter().filter_map(|run| run.saved_as.as_ref()) {
-            if Some(path) != saved_as.as_ref() {
-                let _ = std::fs::remove_file(path);
-            }
-        }
         let run = Run::in_file(space, covers, file, saved_as);
         self.runs.splice(from..to, [Arc::new(run)]);
         Ok(())
     }
+}
+
+/// Ends a download that no program waits for. The scan of a disk goes on, so that the next look-up finds its result.
+fn stop_if_abandoned(segment: &Segment) -> Result<(), LogError> {
+    if segment.is_read_by_range() && allowance::is_abandoned() {
+        return Err(LogError::Stale { path: segment.path.clone() });
+    }
+    Ok(())
 }
 
 /// The segments of neighbouring runs, without duplicates.
@@ -369,64 +380,4 @@ fn joined(runs: &[Arc<Run>]) -> Vec<CoveredSegment> {
     let mut covers: Vec<CoveredSegment> = runs.iter().flat_map(|run| run.covers.iter().copied()).collect();
     covers.dedup();
     covers
-}
-
-/// Collects the entries of batches.
-#[derive(Default)]
-struct EntryCollector {
-    entries: Vec<Entry>,
-    decoder: Decoder,
-    has_framed_key: bool,
-    text: Vec<u8>,
-}
-
-impl EntryCollector {
-    fn add_damage(&mut self, offset: Offset, position: Position) {
-        self.entries.push(Entry::new(DAMAGE, offset, position));
-    }
-
-    /// Adds an entry for each record with a key. If a record of the batch can't be decoded, marks it as damage, since readers don't
-    /// see such a batch either.
-    fn add(
-        &mut self,
-        keying: &Keying,
-        batch: &Batch<'_>,
-        position: Position,
-        segment: &Segment,
-    ) -> io::Result<()> {
-        if batch.header.is_control {
-            return Ok(());
-        }
-        let begun = (self.entries.len(), self.has_framed_key);
-        let Ok(records) = batch.readable_records(&mut self.decoder, &segment.limits()) else {
-            self.add_damage(batch.header.first_known(), position);
-            return Ok(());
-        };
-        for record in records {
-            let Ok(record) = record else {
-                self.entries.truncate(begun.0);
-                self.has_framed_key = begun.1;
-                self.add_damage(batch.header.first_known(), position);
-                return Ok(());
-            };
-            let Some(key) = record.key else { continue };
-            let mut push = |hash| self.entries.push(Entry::new(hash, record.offset, position));
-            match keying {
-                Keying::Stored { may_be_framed } => {
-                    push(hash(key));
-                    if !self.has_framed_key && may_be_framed(&record) {
-                        self.has_framed_key = true;
-                        push(FRAMED);
-                    }
-                }
-                Keying::Shown(push_text) => {
-                    self.text.clear();
-                    if push_text(&record, &mut self.text)? {
-                        push(hash(&self.text));
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
 }

@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use zerocopy::{FromBytes, IntoBytes};
 
-use super::entry::{ENTRY_LEN, Entry};
-use super::run::{CoveredSegment, KeySpace, Run};
+use super::entry::Entry;
+use super::run::{CoveredSegment, Run};
 use super::sorted_file::{SortedFile, StoredSegment};
+use super::space::KeySpace;
 use crate::log::partition::Partition;
 use crate::log::segment::{LogFile, Segment};
 use crate::log::sidecar::{FileIdentity, Sidecars, open_if_final};
@@ -29,17 +30,13 @@ pub(super) struct SavedRun<'a> {
 }
 
 impl<'a> SavedRun<'a> {
-    /// The file for a run with this many entries. `None` if the run is too large, or if its segments can't be identified later.
+    /// The file for a run. `None` if its segments can't be identified later.
     pub(super) fn of(
         cache: &'a Sidecars,
         partition: &Partition,
         segments: &[Arc<Segment>],
         covers: &[CoveredSegment],
-        entries: u64,
     ) -> Option<Self> {
-        if entries.saturating_mul(ENTRY_LEN as u64) > cache.capacity() / 2 {
-            return None;
-        }
         let mut known = Vec::with_capacity(covers.len());
         for cover in covers {
             // Segments that retention has deleted are not needed.
@@ -69,7 +66,7 @@ impl<'a> SavedRun<'a> {
     }
 }
 
-/// The entries of one fetched segment. The next mount lists such a segment only when it reads it, so it can't use a [`SavedRun`].
+/// The entries of one segment of an archive. Such a segment is only recognised once it is fetched, so it can't use a [`SavedRun`].
 pub(super) struct SavedSegment<'a> {
     cache: &'a Sidecars,
     file: LogFile,
@@ -77,7 +74,7 @@ pub(super) struct SavedSegment<'a> {
 
 impl<'a> SavedSegment<'a> {
     /// Changes with the format of an entry, and with the hash.
-    const KIND: &'static str = "keys3";
+    const KIND: &'static str = "keys4";
 
     /// `None` if the segment isn't fetched, or can't be recognised later.
     pub(super) fn new(cache: &'a Sidecars, segment: &Segment) -> Option<Self> {
@@ -105,12 +102,7 @@ pub(super) fn load(
 ) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();
     let Some(prefix) = prefix(partition) else { return runs };
-    let entries = fs::read_dir(cache.directory()).into_iter().flatten().flatten();
-    for entry in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix)) {
-        let path = entry.path();
-        if path.extension().is_some() {
-            continue;
-        }
+    for path in cache.paths_with(&prefix) {
         let Ok((file, _)) = open_file(&path) else { continue };
         let found =
             SortedFile::open(file).ok().and_then(|(file, covers)| Some((file, fit(&covers, segments)?)));
@@ -153,6 +145,10 @@ fn fit(covered: &[StoredSegment], segments: &[Arc<Segment>]) -> Option<Vec<Cover
 
 fn prefix(partition: &Partition) -> Option<String> {
     let directory = files::stat(partition.origin.local()?).ok()?.id;
-    let id = u128::from_be_bytes(SegmentId::from(directory).0);
-    Some(format!("{id:032x}-keys-"))
+    Some(prefix_of(SegmentId::from(directory)))
+}
+
+/// Returns the beginning of the names of a partition's files.
+pub(super) fn prefix_of(id: SegmentId) -> String {
+    format!("{:032x}-keys-", u128::from_be_bytes(id.0))
 }

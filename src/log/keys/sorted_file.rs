@@ -8,7 +8,8 @@
 //! 24        4      CRC-32C of the segment list
 //! 28        4      CRC-32C of the list of first entries
 //! 32        4      CRC-32C of the bytes 0 to 31
-//! 36        ...    segment list: base offset and `sidecar::FileIdentity` of each; then zeros up to a multiple of 4096
+//! 36        ...    segment list: base offset and `sidecar::FileIdentity` of each; then zeros up to a multiple of 4096. The file of a
+//!                  cluster's log has one `stretch::Stored` in its place
 //! ...       4096   each block: up to 204 entries, zeros, and in the last 4 bytes the CRC-32C of the block's number and entries
 //! ...       16     for each block the hash and offset of its first entry; this list is kept in memory
 //! ```
@@ -28,7 +29,7 @@ use crate::format::crc32c::{Crc32c, crc32c};
 use crate::log::sidecar::FileIdentity;
 use crate::storage::files::read_full;
 
-const MAGIC: [u8; 8] = *b"topkeys\x03";
+const MAGIC: [u8; 8] = *b"topkeys\x04";
 const BLOCK_LEN: usize = 4096;
 /// The number of entries in a block.
 pub(super) const BLOCK_ENTRIES: usize = (BLOCK_LEN - 4) / ENTRY_LEN;
@@ -89,13 +90,13 @@ impl Block {
 
 impl SortedFile {
     /// Writes `count` sorted entries to an empty file.
-    pub(super) fn write(
+    pub(super) fn write<C: IntoBytes + Immutable>(
         file: File,
-        covers: &[StoredSegment],
+        covers: &[C],
         count: u64,
         entries: impl Iterator<Item = io::Result<Entry>>,
     ) -> io::Result<Self> {
-        let blocks_at = blocks_at(covers.len() as u64);
+        let blocks_at = blocks_at::<C>(covers.len() as u64);
         let mut out = BufWriter::with_capacity(64 * BLOCK_LEN, &file);
         let mut front = vec![0; HEADER_LEN];
         front.extend_from_slice(covers.as_bytes());
@@ -130,7 +131,9 @@ impl SortedFile {
     }
 
     /// Opens an existing file. Also returns the segments for which it is valid.
-    pub(super) fn open(file: File) -> io::Result<(Self, Vec<StoredSegment>)> {
+    pub(super) fn open<C: FromBytes + IntoBytes + Immutable + Copy>(
+        file: File,
+    ) -> io::Result<(Self, Vec<C>)> {
         let mut bytes = [0; HEADER_LEN];
         if read_full(&file, &mut bytes, 0)? < HEADER_LEN {
             return Err(invalid("the header is cut"));
@@ -140,10 +143,9 @@ impl SortedFile {
         if header.magic != MAGIC || header.header_crc.get() != crc || header.covers.get() > MAX_COVERS {
             return Err(invalid("the header is wrong"));
         }
-        let covers =
-            section::<StoredSegment>(&file, HEADER_LEN as u64, header.covers.get(), header.covers_crc)?;
+        let covers = section::<C>(&file, HEADER_LEN as u64, header.covers.get(), header.covers_crc)?;
         let blocks = header.entries.get().div_ceil(BLOCK_ENTRIES as u64);
-        let blocks_at = blocks_at(header.covers.get());
+        let blocks_at = blocks_at::<C>(header.covers.get());
         let block_starts_at = blocks.saturating_mul(BLOCK_LEN as u64).saturating_add(blocks_at);
         if file.metadata()?.len() < block_starts_at {
             return Err(invalid("the file is cut"));
@@ -188,7 +190,7 @@ impl SortedFile {
     }
 }
 
-fn header(covers: &[StoredSegment], entries: u64, block_starts: &[BlockStart]) -> Header {
+fn header<C: IntoBytes + Immutable>(covers: &[C], entries: u64, block_starts: &[BlockStart]) -> Header {
     let mut header = Header {
         magic: MAGIC,
         entries: entries.into(),
@@ -202,8 +204,13 @@ fn header(covers: &[StoredSegment], entries: u64, block_starts: &[BlockStart]) -
     header
 }
 
-fn blocks_at(covers: u64) -> u64 {
-    let front = covers.saturating_mul(size_of::<StoredSegment>() as u64).saturating_add(HEADER_LEN as u64);
+/// Returns about the size of a file with so many entries.
+pub(super) const fn file_len(entries: u64) -> u64 {
+    (entries / BLOCK_ENTRIES as u64 + 2) * (BLOCK_LEN + size_of::<BlockStart>()) as u64
+}
+
+fn blocks_at<C>(covers: u64) -> u64 {
+    let front = covers.saturating_mul(size_of::<C>() as u64).saturating_add(HEADER_LEN as u64);
     front.next_multiple_of(BLOCK_LEN as u64)
 }
 
@@ -278,7 +285,8 @@ mod tests {
     fn written_entries_are_read_and_found() {
         for count in [0, 1, 203, 204, 205, 1000] {
             let (dir, _) = written(count);
-            let (file, covers) = SortedFile::open(File::open(dir.path().join("keys")).unwrap()).unwrap();
+            let (file, covers) =
+                SortedFile::open::<StoredSegment>(File::open(dir.path().join("keys")).unwrap()).unwrap();
             assert_eq!((file.len(), covers.len()), (count, 3));
             let expected = entries(count);
             assert_eq!(all(&file).unwrap(), expected);
@@ -297,7 +305,8 @@ mod tests {
         let expected = entries(450);
         let is_read_right = || {
             let file = File::open(&path).unwrap();
-            let read = SortedFile::open(file).and_then(|(file, covers)| Ok((all(&file)?, covers)));
+            let read =
+                SortedFile::open::<StoredSegment>(file).and_then(|(file, covers)| Ok((all(&file)?, covers)));
             read.is_err() || read.is_ok_and(|(read, covers)| read == expected && covers[0].base.get() == 7)
         };
         let in_place = File::options().write(true).open(&path).unwrap();

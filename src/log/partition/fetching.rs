@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
-use crate::log::source::on_demand::{Detail, Lasting, OnDemand, Reads, UnlistedRuns};
+use crate::log::source::on_demand::{Detail, Lasting, LogHistory, OnDemand, Reads, UnlistedRuns};
 use crate::storage::files::horizon::Horizon;
 use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
@@ -129,11 +129,24 @@ impl Partition {
         self.unlisted_runs().inspect(|runs| runs.list_all(&self.info, lasting));
     }
 
-    /// Estimates the bytes that a live cluster lists as missing, from the batches before them.
-    pub(in crate::log) fn missing_bytes(&self) -> u64 {
-        let segments = self.segments().unwrap_or_default();
-        let missing = segments.iter().filter(|segment| segment.is_missing());
-        missing.filter_map(|segment| segment.estimated_len().ok()).fold(0, u64::saturating_add)
+    pub(in crate::log) fn history(&self) -> Option<&dyn LogHistory> {
+        self.on_demand().and_then(|_| self.shared.source.services().history)
+    }
+
+    /// Asks a live cluster for a configuration of the partition's topic. `None` if the user may not read it.
+    pub(crate) fn reported_config(&self, name: &str) -> Option<String> {
+        let mut topic = self.shared.source.services().configs?.topic(&self.name.topic);
+        topic.configs.remove(name).map(|(value, _)| value)
+    }
+
+    /// Whether records are fetched when a reader asks for their offsets.
+    pub(crate) fn is_fetched_on_demand(&self) -> bool {
+        self.on_demand().is_some()
+    }
+
+    /// Counts the truncations that a live cluster has reported to this process.
+    pub(in crate::log) fn count_truncations(&self) -> usize {
+        self.truncations_after(0).len()
     }
 
     /// Returns the segment that holds `offsets.start`, after fetching it. The rest of `offsets` may be fetched ahead. `None` if

@@ -56,7 +56,21 @@ impl Segment {
     /// # Errors
     /// If the segment can't be opened or read, see [`Self::open`].
     pub fn scan_near(&self, target: Offset) -> Result<Scanner<LogFile>, LogError> {
+        if let Some(position) = self.position_in_run(target) {
+            let mut scanner = self.scan(self.start())?;
+            scanner.go_to(Start { position, ..self.start() });
+            let step = scanner.step().map_err(|error| self.error(error))?;
+            if matches!(step, Step::Batch { batch, .. } if batch.header.last_offset < target) {
+                return Ok(scanner);
+            }
+        }
         Ok(self.scan_behind(self.index_floor(target), |next| next <= target)?.0)
+    }
+
+    /// Asks a live cluster for the position of a batch before `target`.
+    fn position_in_run(&self, target: Offset) -> Option<Position> {
+        self.shared.source.on_demand().filter(|_| target > self.base)?;
+        self.shared.source.services().unlisted_runs?.position_before(self, target)
     }
 
     /// Returns the start of a batch at least `distance` bytes before `offset`, or before the end.

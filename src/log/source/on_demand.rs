@@ -7,9 +7,11 @@ use std::cell::Cell;
 use std::fmt::Debug;
 use std::ops::Range;
 
+use crate::format::batch::Batch;
 use crate::log::LogError;
 use crate::log::source::listing::{PartitionInfo, SegmentInfo};
-use crate::units::{Offset, Timestamp};
+use crate::storage::files::SegmentId;
+use crate::units::{LeaderEpoch, Offset, Position, Timestamp};
 
 /// The part of a [`Source`](super::Source) that fetches records.
 pub trait OnDemand {
@@ -83,17 +85,50 @@ pub(crate) trait UnlistedRuns: Debug + Sync {
     /// Returns the start and the end of the last unlisted run that was found to be outdated since the previous call.
     fn take_dropped(&self, partition: &PartitionInfo) -> Option<(Offset, Offset)>;
 
+    /// Returns the position of a batch that ends shortly before `offset`. It stands in for the offset index that a run lacks.
+    fn position_before(&self, segment: &SegmentInfo, offset: Offset) -> Option<Position>;
+
     fn list_all(&self, partition: &PartitionInfo, lasting: Lasting);
+}
+
+/// Tells whether a live cluster has truncated a log since an earlier process has read it.
+pub(crate) trait LogHistory: Debug + Sync {
+    /// Returns a name for the partition that is the same in each process. `None` if the cluster has none.
+    fn lasting_id(&self, partition: &PartitionInfo) -> Option<SegmentId>;
+
+    /// Says for each batch whether its log is unchanged up to it, apart from retention and compaction. In doubt the answer is no. The
+    /// partitions must differ, and share their round trips.
+    ///
+    /// # Errors
+    /// If the cluster doesn't answer.
+    fn confirm(&self, batches: &[(&PartitionInfo, SeenBatch)]) -> Result<Vec<bool>, LogError>;
+}
+
+/// Identifies a batch that was read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SeenBatch {
+    pub(crate) last_offset: Offset,
+    pub(crate) epoch: Option<LeaderEpoch>,
+    pub(crate) head: [u8; HEAD_LEN],
+}
+
+/// The bytes at the beginning of a batch that hold its base offset, length, leader epoch and checksum.
+pub(crate) const HEAD_LEN: usize = 21;
+
+impl SeenBatch {
+    pub(crate) fn of(batch: &Batch<'_>) -> Self {
+        let head = batch.bytes.first_chunk().copied().unwrap_or_default();
+        Self { last_offset: batch.header.last_offset, epoch: batch.header.leader_epoch, head }
+    }
 }
 
 /// How long all runs of a partition stay listed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lasting {
-    /// Ends an earlier demand.
     #[default]
     NoLonger,
     UntilNextFetch,
-    /// For an index that would otherwise scan the runs again.
+    /// For a reader that would otherwise scan the runs again.
     ForGood,
 }
 

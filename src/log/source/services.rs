@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::client::{Cluster, Config, ConfigSource, Traffic};
 use crate::format::uuid::Uuid;
-use crate::log::source::on_demand::UnlistedRuns;
+use crate::log::source::on_demand::{LogHistory, UnlistedRuns};
 
 /// The optional parts of a source. The default has none.
 #[derive(Debug, Default)]
@@ -24,6 +24,7 @@ pub struct Services<'a> {
     /// Reports the replicas of partitions, and the configurations of many topics at once.
     pub(crate) brokers: Option<&'a Cluster>,
     pub(crate) unlisted_runs: Option<&'a dyn UnlistedRuns>,
+    pub(crate) history: Option<&'a dyn LogHistory>,
     /// Counts the requests over the network.
     pub traffic: Option<Traffic>,
 }
@@ -67,6 +68,7 @@ impl<'a> Services<'a> {
             appends: Some(cluster),
             brokers: Some(cluster),
             unlisted_runs: None,
+            history: None,
             traffic: Some(cluster.traffic()),
         }
     }
@@ -80,6 +82,7 @@ impl<'a> Services<'a> {
                 appends: None,
                 brokers: None,
                 unlisted_runs: None,
+                history: None,
                 traffic: None
             }
         )

@@ -209,6 +209,26 @@ impl Cursor {
         }
     }
 
+    /// Like [`Self::read_segment`], but a live cluster is fetched ahead only up to `until`.
+    pub(crate) fn read_segment_until(
+        &mut self,
+        until: Offset,
+        snapshot: &Snapshot,
+        format: Option<Format>,
+        take: &mut Take<'_>,
+    ) -> Result<Stop, ViewError> {
+        let end = std::mem::replace(&mut self.end, until);
+        let stop = self.read_segment(snapshot, format, take);
+        self.end = end;
+        stop
+    }
+
+    /// Goes on at a later offset, without reading the batches before it.
+    pub(crate) fn skip_to(&mut self, offset: Offset) {
+        self.next = offset;
+        self.at = None;
+    }
+
     /// Goes back to an offset within the batch at which the last read has stopped.
     pub(crate) const fn go_back_to(&mut self, offset: Offset) {
         if let (Some(place), Some(start)) = (&mut self.at, self.previous) {

@@ -147,7 +147,7 @@ impl Filtered {
         let Some(found) = found else {
             return Progress { len: 0, next_offsets: vec![self.passing.range.start] };
         };
-        let next = if found.is_done { self.passing.range.end } else { found.walk.finished_to() };
+        let next = if found.is_done { self.passing.limit() } else { found.walk.finished_to() };
         Progress { len: found.size(), next_offsets: vec![next] }
     }
 
@@ -272,7 +272,7 @@ impl Filtered {
                 if self.passing.wants(record, offsets.clone()) {
                     visit(record.offset);
                 }
-                record.offset < self.passing.range.end
+                record.offset < self.passing.limit()
             })
         };
         match piece.source {
@@ -347,7 +347,7 @@ impl Filtered {
 
     /// Renders the records of a block that pass. For a format of whole batches, renders the batches with such records.
     fn render(&self, snapshot: &Snapshot, candidate: &Candidate) -> Result<Rendered, LogError> {
-        Ok(self.render_part(snapshot, candidate, self.passing.range.end, usize::MAX)?.0)
+        Ok(self.render_part(snapshot, candidate, self.passing.limit(), usize::MAX)?.0)
     }
 
     /// Like [`Self::render`], but stops at the offset `end`, and before a record that would exceed `max_weight`. Also
@@ -444,7 +444,7 @@ impl Filtered {
 
     /// Whether all records of a block are in the file, so that a segment map's output can be used.
     fn is_whole(&self, Candidate { block, from, all, .. }: &Candidate) -> bool {
-        let is_inside = *from <= block.base() && block.last() < self.passing.range.end;
+        let is_inside = *from <= block.base() && block.last() < self.passing.limit();
         *all && is_inside && !self.format.is_of_batches()
     }
 

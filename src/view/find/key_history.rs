@@ -4,13 +4,12 @@
 //! read, however large the log is. Marks at regular distances let a read begin in the middle of the file.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
 use crate::log::LogError;
-use crate::log::keys::{self, Entries, Entry};
-use crate::log::partition::ALL_OFFSETS;
+use crate::log::keys::{self, Entries, Entry, Ranges};
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::error::ViewError;
@@ -36,6 +35,8 @@ pub struct KeyHistory {
     bounds: Bounds,
     generation: u64,
     measured: Mutex<Measured>,
+    /// The offsets of a live cluster that are not fetched ahead.
+    skips: OnceLock<Ranges>,
     /// The last rendered batch, with the offset of its index entry.
     rendered: Mutex<Option<(Offset, Arc<Vec<u8>>)>>,
 }
@@ -80,6 +81,7 @@ impl KeyHistory {
             bounds,
             generation,
             measured,
+            skips: OnceLock::new(),
             rendered: Mutex::default(),
         }
     }
@@ -151,7 +153,9 @@ impl KeyHistory {
         mut work: impl FnMut(&Snapshot, &Entries) -> Result<T, Failure>,
     ) -> Result<T, ViewError> {
         let index = if matches!(self.key, Filter::ShownKey(_)) { Index::Shown } else { Index::Stored };
-        self.view.snapshot(self.isolation)?.with_keys(index, |snapshot, entries| {
+        let snapshot = self.view.snapshot(self.isolation)?;
+        snapshot.end_of_keys.get_or_init(|| self.bounds.end);
+        snapshot.with_keys(index, |snapshot, entries| {
             snapshot.fail_at_damage(self.bounds.start, self.bounds.end)?;
             let result = work(snapshot, entries);
             // Checked last, since `work` skips records that are deleted while it runs.
@@ -179,6 +183,14 @@ impl KeyHistory {
         Ok(Some(Step { bytes, after, cost }))
     }
 
+    fn skips(&self, snapshot: &Snapshot) -> Result<&Ranges, LogError> {
+        if let Some(skips) = self.skips.get() {
+            return Ok(skips);
+        }
+        let skips = snapshot.fetched_skips(&self.key)?;
+        Ok(self.skips.get_or_init(|| skips))
+    }
+
     /// Renders the records of a batch from an offset up to that of the entry. A batch has an entry for each text of the key. Also returns
     /// how many bytes of the source were read.
     fn rendered(
@@ -192,23 +204,20 @@ impl KeyHistory {
             return Ok((bytes, 0));
         }
         let mut out = Vec::new();
-        let found = keys::batch(&self.view.partition, entry)?;
-        let cost = found.as_ref().map_or(0, |found| found.bytes.len() as u64);
-        if let Some(found) = found {
-            let rendered = snapshot.with_records(&found, Some(self.format), ALL_OFFSETS, |records, _| {
-                let mut is_there = false;
-                for record in records {
-                    is_there |= record.offset == entry.offset();
-                    let offsets = from..entry.offset().next().min(self.bounds.end);
-                    if offsets.contains(&record.offset) && self.key.passes(&snapshot.renderer, &record) {
-                        snapshot.renderer.try_render(self.format, &record, &mut out)?;
-                    }
-                }
-                // If the batch of the entry was removed, this is a later one, which has an entry of its own.
-                Ok(is_there)
-            })?;
-            if rendered.transpose().map_err(|error| found.segment.error(error))? != Some(true) {
-                out.clear();
+        let until = self.skips(snapshot)?.first_outside(entry.offset()..self.bounds.end).end;
+        let batches = keys::batches(&self.view.partition, entry, until)?;
+        let cost = batches.iter().map(|found| found.bytes.len() as u64).sum();
+        // If the batch of the entry was removed, a later one is found, which has none of these offsets.
+        let offsets = from..entry.offset().next().min(self.bounds.end);
+        for found in &batches {
+            let begun = out.len();
+            let rendered =
+                snapshot.with_records(found, Some(self.format), offsets.clone(), |records, _| {
+                    let mut own = records.filter(|record| self.key.passes(&snapshot.renderer, record));
+                    own.try_for_each(|record| snapshot.renderer.try_render(self.format, &record, &mut out))
+                })?;
+            if rendered.transpose().map_err(|error| found.segment.error(error))?.is_none() {
+                out.truncate(begun);
             }
         }
         snapshot.shared.counts.rendered_bytes.add(out.len() as u64);

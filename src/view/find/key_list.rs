@@ -100,7 +100,11 @@ impl Snapshot {
     /// Returns the keys of index entries, which must be sorted by offset. Each batch is read once.
     fn of_entries(&self, at: &KeysAt, latest: &[Entry]) -> Result<Vec<LiveKey>, Failure> {
         let (mut keys, mut rest) = (Vec::new(), latest);
-        while let Some(first) = rest.first() {
+        while let Some((first, last)) = rest.first().zip(rest.last()) {
+            if self.partition.is_fetched_on_demand() && first.offset() >= self.start()? {
+                // Most batches have some key of the page, so they are fetched ahead.
+                self.partition.fetch_segment(first.offset()..last.offset().next())?;
+            }
             let found = keys::batch(&self.partition, first)?;
             let last = found.as_ref().map_or(first.offset(), |found| found.header.last_offset);
             let count = rest.partition_point(|entry| entry.offset() <= last).max(1);

@@ -145,11 +145,6 @@ impl PartitionView {
         Snapshot::new(self.clone()).with_keys(Index::Stored, |_, _| Ok(()))
     }
 
-    /// Whether some key may name a schema. This builds the index.
-    pub(crate) fn has_framed_keys(self: &Arc<Self>) -> Result<bool, ViewError> {
-        Snapshot::new(self.clone()).with_keys(Index::Stored, |_, entries| Ok(entries.has_framed_keys()?))
-    }
-
     /// Whether updating the index takes long.
     ///
     /// # Errors
@@ -230,6 +225,11 @@ impl Snapshot {
         }
     }
 
+    /// Whether some key may name a schema. This builds the index.
+    pub(super) fn has_framed_keys(&self) -> Result<bool, ViewError> {
+        self.with_keys(Index::Stored, |_, entries| Ok(entries.has_framed_keys()?))
+    }
+
     /// Builds the index of decoded keys, or adds new records to it.
     pub(crate) fn index_shown_keys(&self) -> Result<(), ViewError> {
         self.with_keys(Index::Shown, |_, _| Ok(()))
@@ -274,7 +274,11 @@ impl Snapshot {
             let snapshot = later.as_ref().unwrap_or(self);
             // Listed first, so that the index covers all records of the snapshot.
             snapshot.segments()?;
-            let result = index.entries(&self.partition, options).map_err(Failure::from);
+            let result = match self.partition.is_fetched_on_demand() {
+                true => index.entries_below(&self.partition, snapshot.end_of_keys()?, options),
+                false => index.entries(&self.partition, options),
+            };
+            let result = result.map_err(Failure::from);
             let error = match result.and_then(|entries| work(snapshot, &entries)) {
                 Ok(done) => return Ok(done),
                 Err(Failure::Index(error)) => {
@@ -292,6 +296,16 @@ impl Snapshot {
             attempt += 1;
             later = Some(self.view().snapshot(self.isolation())?);
         }
+    }
+
+    /// A request takes the end of a live cluster's log once. Otherwise each of its steps would fetch the newest records.
+    pub(super) fn end_of_keys(&self) -> Result<Offset, LogError> {
+        if let Some(end) = self.end_of_keys.get() {
+            return Ok(*end);
+        }
+        self.partition.confirm_end(None)?;
+        let end = self.partition.log_end()?;
+        Ok(*self.end_of_keys.get_or_init(|| end))
     }
 
     pub(in crate::view) fn bounds(&self) -> Result<Bounds, LogError> {
@@ -341,7 +355,7 @@ impl Snapshot {
     ) -> Result<Option<Offset>, Failure> {
         let mut from = bounds.start;
         while let Some(entry) = entries.first_from(hash, from)? {
-            if let Some(found) = keys::batch(&self.partition, &entry)? {
+            for found in keys::batches(&self.partition, &entry, entry.offset())? {
                 let first = self.with_records(&found, None, bounds.range(), |records, _| {
                     records.find(|record| wanted.is(&self.renderer, record)).map(|record| record.offset)
                 })?;
@@ -365,14 +379,16 @@ impl Snapshot {
         wanted: SearchedKey<'_>,
         visit: &mut dyn FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, LogError> {
-        let Some(found) = keys::batch(&self.partition, entry)? else { return Ok(None) };
-        self.with_records(&found, wanted.format, bounds.range(), |records, place| {
-            records
-                .filter(|record| wanted.is(&self.renderer, record))
-                .last()
-                .map(|record| visit(&record, place))
-        })
-        .map(Option::flatten)
+        for found in keys::batches(&self.partition, entry, entry.offset())?.iter().rev() {
+            let last = self.with_records(found, wanted.format, bounds.range(), |records, place| {
+                let last = records.filter(|record| wanted.is(&self.renderer, record)).last();
+                last.map(|record| visit(&record, place))
+            })?;
+            if let Some(shown) = last.flatten() {
+                return Ok(Some(shown));
+            }
+        }
+        Ok(None)
     }
 }
 

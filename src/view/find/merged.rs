@@ -291,6 +291,10 @@ impl Merged {
         put: impl FnOnce(&[u8]) -> io::Result<()>,
     ) -> Result<Option<(usize, Offset)>, ViewError> {
         while reader.is_between_rounds() {
+            // The scan of a table decides where its only round ends.
+            self.shares()
+                .first()
+                .map_or(Ok(true), |first| first.records.passing().filter.prepare(u64::MAX))?;
             let Some(round) = self.round(reader.next_round)? else { return Ok(None) };
             self.positions.lock().note_round_start(reader);
             reader.begin_round(&round, &self.shares())?;

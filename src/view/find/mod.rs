@@ -8,6 +8,7 @@
 //! | `newest` | a sample of the records that a topic got last |
 //! | `times`, `epochs` | finds records by time, and the ends of leader epochs, like a broker |
 //! | [`keys`], [`key_history`], [`key_list`] | finds records by key; all records of a key as one file; a list of keys |
+//! | `key_search` | lets `--key` use the index of keys, and add to it |
 //! | `shown_key` | keys by their decoded text |
 //! | `table` | the latest record of each key |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
@@ -30,6 +31,7 @@ mod follower;
 pub mod following;
 pub mod key_history;
 pub mod key_list;
+pub(crate) mod key_search;
 pub mod keys;
 pub mod merged;
 pub(crate) mod newest;

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use crate::format::record::Record;
 use crate::log::LogError;
+use crate::log::keys::Ranges;
+use crate::log::keys::hash::hash;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::units::{Offset, Period, Timestamp};
@@ -87,7 +89,28 @@ pub struct Passing {
     pub range: Range<Offset>,
 }
 
+impl Snapshot {
+    /// Returns the offsets of a live cluster that the index of a look-up by key has ruled out for this filter.
+    pub(super) fn fetched_skips(&self, filter: &Filter) -> Result<Ranges, LogError> {
+        match filter {
+            _ if !self.partition.is_fetched_on_demand() => Ok(Ranges::default()),
+            Filter::Key(key) => self.keys().skips(&self.partition, &[hash(key)], None),
+            Filter::ShownKey(key) => self.shown_keys().skips(&self.partition, &key.hashes(), None),
+            Filter::Everything | Filter::Period(_) | Filter::Table(_) => Ok(Ranges::default()),
+        }
+    }
+}
+
 impl Passing {
+    /// Returns the offset from which on no record passes. The scan of a table may have gone beyond its range.
+    pub(super) fn limit(&self) -> Offset {
+        if let Filter::Table(rows) = &self.filter {
+            rows.offsets().end.max(self.range.end)
+        } else {
+            self.range.end
+        }
+    }
+
     /// Whether a record is selected and has one of these offsets.
     pub(super) fn wants(&self, record: &Record<'_>, offsets: Range<Offset>) -> bool {
         offsets.contains(&record.offset) && self.filter.passes(&self.view.renderer, record)
@@ -103,7 +126,7 @@ impl Passing {
     /// # Errors
     /// If the log can't be read.
     pub fn end(&self) -> Result<Offset, LogError> {
-        Ok(self.snapshot()?.end()?.min(self.range.end))
+        Ok(self.snapshot()?.end()?.min(self.limit()))
     }
 
     /// Makes one step, unless that reads more than `left` bytes.
@@ -128,7 +151,7 @@ impl Passing {
         if snapshot.partition.makes_segments() || is_far_period {
             return self.next_fetched_segment(snapshot, walk, left);
         }
-        let (from, end) = (walk.finished_to, self.range.end.min(snapshot.limit()));
+        let (from, end) = (walk.finished_to, self.limit().min(snapshot.limit()));
         if from >= end {
             return Ok(Step::Done);
         }
@@ -192,11 +215,16 @@ impl Passing {
             });
             walk.finished_to = walk.finished_to.max(first);
         }
-        let (from, log_end) = (walk.finished_to, self.range.end.min(snapshot.limit()));
+        let log_end = self.limit().min(snapshot.limit());
         let end = walk.period_end.and_then(|search| search.found()).unwrap_or(log_end);
-        if from >= end {
+        let skips = match &walk.skips {
+            Some(skips) => skips,
+            None => walk.skips.insert(Arc::new(snapshot.fetched_skips(&self.filter)?)),
+        };
+        let Some(Range { start: from, end }) = skips.outside(walk.finished_to..end).next() else {
             return Ok(Step::Done);
-        }
+        };
+        walk.finished_to = from;
         if *left < FETCH_COST && partition.must_fetch(from)? {
             return Ok(Step::TooExpensive);
         }
@@ -289,7 +317,7 @@ impl Passing {
         walk.finished_to = block.last().next();
         block.count_as_passed();
         let (some, all) = self.filter.judge(&block);
-        let until = walk.period_end.and_then(|search| search.found()).unwrap_or(self.range.end);
+        let until = walk.period_end.and_then(|search| search.found()).unwrap_or_else(|| self.limit());
         Ok(if some {
             Step::Block(Candidate { map: map.clone(), block, from: next, until, all })
         } else {
@@ -318,12 +346,14 @@ pub(super) struct Walk {
     map: Option<(Arc<SegmentMap>, Offset)>,
     /// On a live cluster: the search for the offset at which to stop reading a period.
     period_end: Option<PeriodEnd>,
+    /// On a live cluster: the offsets that can't have the wanted key.
+    skips: Option<Arc<Ranges>>,
 }
 
 impl Walk {
     /// Begins at an offset.
     pub(super) const fn from(offset: Offset) -> Self {
-        Self { finished_to: offset, map: None, period_end: None }
+        Self { finished_to: offset, map: None, period_end: None, skips: None }
     }
 
     /// Returns the offset below which all records are finished.

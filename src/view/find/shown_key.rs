@@ -3,8 +3,6 @@
 //! The same text may have several stored forms: one for each version of its schema, and others if serializers differ. Encoding a name
 //! would find only some of them. The index depends on the schemas, so it is not saved in the cache.
 
-use std::sync::Arc;
-
 use crate::decode::{KeyTexts, Part, PlainType, Way};
 use crate::format::record::Record;
 use crate::log::keys::hash::hash;
@@ -12,6 +10,7 @@ use crate::view::error::ViewError;
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
 
 /// The texts that the records of one key show.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -44,14 +43,16 @@ impl Renderer {
     }
 }
 
-impl PartitionView {
+impl Snapshot {
     /// Whether keys may show a text that [`Renderer::stored_keys`] doesn't find. Without any schemas, only a name that looks like a record
     /// is worth the search, which then tells what is missing.
-    pub(crate) fn may_show_key(self: &Arc<Self>, name: &[u8]) -> Result<bool, ViewError> {
+    pub(crate) fn may_show_key(&self, name: &[u8]) -> Result<bool, ViewError> {
         self.may_show_key_if(name, || self.has_framed_keys())
     }
+}
 
-    /// Like [`Self::may_show_key`], for a caller that can tell without the index whether keys may name a schema.
+impl PartitionView {
+    /// Like [`Snapshot::may_show_key`], for a caller that can tell without the index whether keys may name a schema.
     pub(crate) fn may_show_key_if(
         &self,
         name: &[u8],

@@ -27,10 +27,15 @@ use crate::units::{Offset, Timestamp};
 use crate::view::error::ViewError;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::{FETCH_COST, Isolation};
-use scan::{Ends, Findings, Scan};
+use scan::{Findings, Retention, Scan};
 
 /// A start wouldn't shorten the scan of a table.
 pub(crate) const ADVICE: &str = "To read less, name a partition, as in TOPIC/0/table.jsonl";
+
+/// The cleaner needs two passes to remove a tombstone. A scan that is shorter than this is not worth a request.
+const SHORT_SCAN: Duration = Duration::from_secs(1);
+/// The default of `log.cleaner.backoff.ms`, the pause between two passes. It stands in for a `delete.retention.ms` that is unknown.
+const CLEANER_PAUSE: Duration = Duration::from_secs(15);
 
 /// The rows whose key is also in another partition, by lane.
 type Spread = BTreeMap<usize, RoaringTreemap>;
@@ -62,6 +67,7 @@ struct Scanned {
     rows: RoaringTreemap,
     offsets: Range<Offset>,
     continuity: Continuity,
+    /// How long the scan of a live cluster has taken, if it has met compaction.
     time_if_compacted: Option<Duration>,
 }
 
@@ -99,7 +105,7 @@ impl Rows {
         let table = &self.table;
         if !self.is_known() && (most_bytes == u64::MAX || table.cost()? <= most_bytes) {
             let _step = self.begin_step();
-            table.scan(table.ranges.len(), Ends::Fixed)?;
+            table.scan(table.ranges.len(), Retention::Fatal)?;
         }
         Ok(self.is_known())
     }
@@ -113,7 +119,7 @@ impl Rows {
 
     /// Finds the rows of this partition and of those before it, as the logs are now. So [`Self::offsets`] may change.
     pub(crate) fn find_current(&self) -> Result<(), ViewError> {
-        self.table.scan(self.lane + 1, Ends::Moving)
+        self.table.scan(self.lane + 1, Retention::Skipped)
     }
 
     pub(crate) fn is_known(&self) -> bool {
@@ -137,11 +143,6 @@ impl Rows {
 
     pub(crate) fn requested_start(&self) -> Offset {
         self.table.ranges[self.lane].1.start
-    }
-
-    /// Returns how long the scan of a live cluster has taken, if it has met compaction.
-    pub(crate) fn scan_time_if_compacted(&self) -> Option<Duration> {
-        self.scanned()?.time_if_compacted
     }
 
     /// Whether a live cluster has replaced records since their scan.
@@ -187,7 +188,7 @@ impl Table {
     }
 
     /// Finds the rows of the lanes below `end` that are not known yet.
-    fn scan(&self, end: usize, ends: Ends) -> Result<(), ViewError> {
+    fn scan(&self, end: usize, retention: Retention) -> Result<(), ViewError> {
         let mut earlier = self.earlier.lock();
         let lanes = self.scanned.partition_point(|scanned| scanned.get().is_some())..end;
         let Some((first, _)) = self.ranges.get(lanes.clone()).and_then(<[_]>::first) else { return Ok(()) };
@@ -197,7 +198,7 @@ impl Table {
             keys.get_or_insert_with(new_updates);
         }
         let updates = Mutex::new(new_updates());
-        let scan = Scan { updates, ends, seed: self.seed, isolation: self.isolation, time: self.time };
+        let scan = Scan { updates, retention, seed: self.seed, isolation: self.isolation, time: self.time };
         let mut scanned = self.read_logs(&scan, lanes.clone(), &mut findings)?;
         let mut spread = Spread::new();
         let collected = scan.updates.into_inner().for_each_latest(|update, is_elsewhere| {
@@ -219,6 +220,10 @@ impl Table {
                 keys.map_or(Ok(spread), spread_of).map_err(|error| index_error(&first.partition, error))?;
             report_key_versions(first, &findings)?;
             self.report(&findings, &spread)?;
+            let all = self.scanned.iter().filter_map(OnceLock::get).chain(&scanned);
+            all.filter_map(|own| own.time_if_compacted)
+                .max()
+                .inspect(|time| warn_of_tombstones(first, *time));
         }
         for (slot, own) in self.scanned[lanes].iter().zip(scanned) {
             slot.get_or_init(|| own);
@@ -282,6 +287,27 @@ fn report_key_versions(view: &PartitionView, findings: &[Findings]) -> Result<()
         "the topic's keys name the schemas {one} and {other}; as in Kafka, keys with different bytes differ, so the table may have a key twice, or a deleted one. If the keys are numbers, add -o key=long"
     );
     obey(view, Cause::Unexplained, text)
+}
+
+/// Warns if the cleaner may have removed a tombstone before the scan reached it, but after it read the value.
+fn warn_of_tombstones(view: &PartitionView, scan_time: Duration) {
+    if scan_time < SHORT_SCAN {
+        return;
+    }
+    let limit = match view.partition.reported_config("delete.retention.ms").and_then(|ms| ms.parse().ok()) {
+        Some(ms) if scan_time > Duration::from_millis(ms) => {
+            format!("longer than delete.retention.ms={ms}, so")
+        }
+        None if scan_time > CLEANER_PAUSE => {
+            format!("{} s. If delete.retention.ms is lower, which topicfs may not read,", scan_time.as_secs())
+        }
+        _ => return,
+    };
+    let text =
+        format!("reading has taken {limit} the table may have keys whose tombstones compaction has removed");
+    let gap = Gap::at(view.partition.name.topic.as_ref(), Cause::Unexplained, text);
+    view.problems.keep(&gap.problem);
+    tracing::warn!("{gap}");
 }
 
 /// A mount also lists the gap in `problems`.

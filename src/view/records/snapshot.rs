@@ -33,6 +33,8 @@ pub struct Snapshot {
     segments: OnceCell<(Segments, u64)>,
     start: OnceCell<Offset>,
     limit: OnceCell<Offset>,
+    /// The offset up to which look-ups by key search a live cluster.
+    pub(in crate::view) end_of_keys: OnceCell<Offset>,
     transactions: TransactionState,
     /// Whether no user waits for the result. Then `max_read_rate` limits reading.
     is_background: bool,
@@ -61,7 +63,15 @@ impl Snapshot {
     /// Creates a snapshot that shows the records of all transactions.
     pub fn new(view: Arc<PartitionView>) -> Self {
         let (segments, start, limit) = (OnceCell::new(), OnceCell::new(), OnceCell::new());
-        Self { view, segments, start, limit, transactions: TransactionState::Ignored, is_background: false }
+        Self {
+            view,
+            segments,
+            start,
+            limit,
+            end_of_keys: OnceCell::new(),
+            transactions: TransactionState::Ignored,
+            is_background: false,
+        }
     }
 
     /// Returns the same snapshot with another isolation level. The first `read_committed` snapshot of a partition scans

@@ -79,6 +79,8 @@ pub struct State {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Traffic {
     pub requests: usize,
+    /// The requests for records.
+    pub fetches: usize,
     /// The bytes of batches, whole or cut.
     pub batch_bytes: usize,
     pub new_connections: usize,
@@ -182,6 +184,7 @@ impl Shared {
             ApiKey::ApiVersions => request.encode(&answers::api_versions()),
             ApiKey::Metadata => request.encode(&state.metadata(&request.decode())),
             ApiKey::Fetch => {
+                state.traffic.fetches += 1;
                 request.encode(&fetch::answer(&mut state, &self.changed, broker, &request.decode()))
             }
             ApiKey::ListOffsets => request.encode(&state.list_offsets(broker, &request.decode())),

@@ -41,8 +41,9 @@ impl Share {
             && range.start <= self.partition().log_start()?)
     }
 
-    pub(super) const fn range(&self) -> &Range<Offset> {
-        &self.records.passing().range
+    pub(super) fn range(&self) -> Range<Offset> {
+        let passing = self.records.passing();
+        passing.range.start..passing.limit()
     }
 }
 

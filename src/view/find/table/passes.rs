@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use roaring::RoaringTreemap;
 
-use super::scan::{Ends, Findings, Scan};
+use super::scan::{Findings, Retention, Scan};
 use super::{Scanned, Table, obey};
 use crate::log::gap::Cause;
 use crate::log::partition::{Continuity, announce, look_at_all};
@@ -29,7 +29,9 @@ impl Table {
         let continuities = Vec::from_iter(lanes.clone().map(|lane| Continuity::new(partition(lane))));
         let requested = Vec::from_iter(lanes.clone().map(|lane| (lane, self.ranges[lane].1.clone())));
         findings.extend(self.read_ranges(scan, &requested)?);
-        if scan.ends == Ends::Moving && self.time.is_none() {
+        // A file of a directory fails by itself after compaction, since its segments are replaced.
+        let is_fetched = lanes.clone().any(|lane| partition(lane).makes_segments());
+        if self.time.is_none() && (scan.retention == Retention::Skipped || is_fetched) {
             self.catch_up(scan, &lanes, findings)?;
         }
         let scanned = lanes.zip(continuities).map(|(lane, continuity)| {

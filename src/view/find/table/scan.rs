@@ -21,19 +21,18 @@ const STEP_RECORDS: usize = 1 << 16;
 
 pub(super) struct Scan {
     pub(super) updates: Mutex<Updates>,
-    pub(super) ends: Ends,
+    pub(super) retention: Retention,
     pub(super) seed: u64,
     pub(super) isolation: Isolation,
     pub(super) time: Option<Timestamp>,
 }
 
-/// What a scan does if retention or compaction changes the log.
+/// What a scan does with offsets that retention deletes before it has read them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ends {
-    /// The scan reads the offsets that the log had when the table was looked up. It fails if retention deletes them first.
-    Fixed,
-    /// The scan skips the offsets that retention deletes. If records are gone, it also reads those appended since the look-up.
-    Moving,
+pub(super) enum Retention {
+    /// The table is a file, whose start is fixed.
+    Fatal,
+    Skipped,
 }
 
 /// The facts about one partition that the user should know.
@@ -110,7 +109,7 @@ impl Scan {
         cursor: &mut Cursor,
         history: &mut History,
     ) -> Result<Stop, ViewError> {
-        if self.ends == Ends::Fixed {
+        if self.retention == Retention::Fatal {
             return Err(error);
         }
         let deleted = cursor.recover(&error).ok_or(error)?;

@@ -1,0 +1,97 @@
+//! Validates batches that are no longer in the cache, for the index of keys.
+
+use std::collections::BTreeMap;
+use std::hash::Hash;
+use std::io;
+use std::sync::Arc;
+use std::time::Instant;
+
+use siphasher::sip128::{Hasher128, SipHasher13};
+
+use crate::format::batch::Prefix;
+use crate::live::check::{LastBatch, hash};
+use crate::live::failures::Failure;
+use crate::live::offsets::Patience;
+use crate::live::partition::ClusterPartition;
+use crate::live::shared::Shared;
+use crate::live::validation::{Claim, Evidence};
+use crate::log::LogError;
+use crate::log::source::on_demand::{LogHistory, SeenBatch};
+use crate::log::source::{PartitionInfo, SegmentId};
+use crate::net::retry::Pauses;
+use crate::units::Timestamp;
+
+impl LogHistory for Arc<Shared> {
+    fn lasting_id(&self, info: &PartitionInfo) -> Option<SegmentId> {
+        let mut hasher = SipHasher13::new();
+        (self.partition(info).topic.store.folder.as_ref()?, &info.name).hash(&mut hasher);
+        Some(SegmentId(hasher.finish128().as_bytes()))
+    }
+
+    fn confirm(&self, batches: &[(&PartitionInfo, SeenBatch)]) -> Result<Vec<bool>, LogError> {
+        let batches = Vec::from_iter(batches.iter().map(|(info, batch)| (self.partition(info), *batch)));
+        let deadline = Instant::now() + self.cluster.settings().timeout;
+        let mut pauses = Pauses::new();
+        let mut verdicts = vec![None; batches.len()];
+        loop {
+            let known = verdicts.iter().flatten().count();
+            let Err(failure) = self.judge_open(&batches, &mut verdicts) else {
+                return Ok(verdicts.into_iter().flatten().collect());
+            };
+            // An answer may have had no room for the batches of all partitions.
+            let has_progressed = verdicts.iter().flatten().count() > known;
+            if failure.kind != io::ErrorKind::TimedOut
+                || !has_progressed && !pauses.sleep_before(deadline, &failure.cause)
+            {
+                return Err(failure.into_error(&self.path, "check the index of keys"));
+            }
+        }
+    }
+}
+
+impl Shared {
+    /// Asks for the verdicts that are missing. Fails unless all have arrived.
+    fn judge_open(
+        self: &Arc<Self>,
+        batches: &[(Arc<ClusterPartition>, SeenBatch)],
+        verdicts: &mut [Option<bool>],
+    ) -> Result<(), Failure> {
+        let mut by_broker = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
+        for ((partition, batch), verdict) in
+            batches.iter().zip(verdicts).filter(|(_, verdict)| verdict.is_none())
+        {
+            // This also finds the new leader after a failed attempt.
+            self.look(partition, Patience::Full)?;
+            let no_leader = || Failure::new(io::ErrorKind::TimedOut, "a partition has no leader");
+            let broker = self.cluster.broker_of(&partition.info.name).ok_or_else(no_leader)?;
+            let (open, claims) = by_broker.entry(broker).or_default();
+            open.push(verdict);
+            claims.push(claim_of(partition, batch).ok_or_else(Failure::gone)?);
+        }
+        let mut result = Ok(());
+        for (broker, (open, claims)) in by_broker {
+            for (verdict, judged) in open.into_iter().zip(self.judge(broker, &claims)) {
+                result = result.and(judged.map(|truncation| *verdict = Some(truncation.is_none())));
+            }
+        }
+        result
+    }
+}
+
+fn claim_of<'a>(partition: &'a ClusterPartition, batch: &SeenBatch) -> Option<Claim<'a>> {
+    let last = LastBatch {
+        offset: batch.last_offset,
+        len: Prefix::read(&batch.head).and_then(|prefix| prefix.entry_len()).unwrap_or(1),
+        epoch: batch.epoch,
+        max_timestamp: Timestamp(0),
+        fingerprint: hash(0, &batch.head),
+    };
+    Some(Claim {
+        partition,
+        term: partition.state.lock().bounds?.term,
+        from: last.offset,
+        next: last.offset.next(),
+        evidence: Evidence::Batch(last),
+        run: None,
+    })
+}

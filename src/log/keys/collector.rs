@@ -1,0 +1,79 @@
+//! Makes the entries of batches.
+
+use std::io;
+
+use super::entry::{DAMAGE, Entry, FRAMED};
+use super::hash::hash;
+use super::keying::Keying;
+use crate::format::batch::{Batch, Decoder, Limits};
+use crate::units::{Offset, Position};
+
+/// Collects the entries of batches.
+#[derive(Debug, Default)]
+pub(super) struct EntryCollector {
+    pub(super) entries: Vec<Entry>,
+    pub(super) has_damage: bool,
+    text: Vec<u8>,
+}
+
+impl EntryCollector {
+    pub(super) fn add_damage(&mut self, offset: Offset, position: Position) {
+        self.entries.push(Entry::new(DAMAGE, offset, position));
+        self.has_damage = true;
+    }
+
+    /// Adds an entry for each record with a key. If a record of the batch can't be decoded, marks it as damage, since readers don't
+    /// see such a batch either. `position_of` gets the offset of the first record.
+    pub(super) fn add(
+        &mut self,
+        keying: &Keying,
+        batch: &Batch<'_>,
+        decoder: &mut Decoder,
+        limits: &Limits,
+        position_of: impl Fn(Offset) -> Position,
+    ) -> io::Result<()> {
+        let begun = self.entries.len();
+        if !batch.header.is_control && !self.add_records(keying, batch, decoder, limits, &position_of)? {
+            let first = batch.header.first_known();
+            self.entries.truncate(begun);
+            self.add_damage(first, position_of(first));
+        }
+        Ok(())
+    }
+
+    /// Returns whether all records could be decoded.
+    fn add_records(
+        &mut self,
+        keying: &Keying,
+        batch: &Batch<'_>,
+        decoder: &mut Decoder,
+        limits: &Limits,
+        position_of: impl Fn(Offset) -> Position,
+    ) -> io::Result<bool> {
+        let Ok(records) = batch.readable_records(decoder, limits) else { return Ok(false) };
+        let mut known_position = None;
+        let mut framed = None;
+        for record in records {
+            let Ok(record) = record else { return Ok(false) };
+            let position = *known_position.get_or_insert_with(|| position_of(record.offset));
+            let Some(key) = record.key else { continue };
+            let entry = |hash| Entry::new(hash, record.offset, position);
+            match keying {
+                Keying::Stored { may_be_framed } => {
+                    self.entries.push(entry(hash(key)));
+                    if may_be_framed(&record) {
+                        framed = Some(entry(FRAMED));
+                    }
+                }
+                Keying::Shown(push_text) => {
+                    self.text.clear();
+                    if push_text(&record, &mut self.text)? {
+                        self.entries.push(entry(hash(&self.text)));
+                    }
+                }
+            }
+        }
+        self.entries.extend(framed);
+        Ok(true)
+    }
+}

@@ -1,0 +1,113 @@
+//! Lets `--key` use the index of `by-key`.
+//!
+//! A search skips the offsets that the index rules out, and reads the others as it would without an index. In a live cluster it
+//! adds those to the index on its way. So its first records don't wait for a whole index, and its cost stays that of one scan.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::decode::Way;
+use crate::log::LogError;
+use crate::log::keys::hash::hash;
+use crate::log::keys::{self, Collector, Ranges};
+use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
+use crate::log::source::on_demand::Detail;
+use crate::units::Offset;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+
+/// The search for a key in one partition. It saves the index when it is dropped.
+#[derive(Debug)]
+pub(crate) struct KeySearch {
+    view: Arc<PartitionView>,
+    /// The offsets that can't have the key.
+    pub(crate) skips: Ranges,
+}
+
+/// Prepares `by-key` in these logs, and returns the offsets that it may have to index.
+pub(crate) fn prepare_look_ups<'a>(
+    logs: &[&'a Snapshot],
+) -> Result<Vec<(&'a Snapshot, Range<Offset>)>, LogError> {
+    if !logs.iter().any(|log| log.partition.is_fetched_on_demand()) {
+        return Ok(logs.iter().map(|log| (*log, ALL_OFFSETS)).collect());
+    }
+    look_at_all(logs.iter().map(|log| &*log.partition), Detail::Offsets);
+    let whole =
+        logs.iter().map(|log| Ok(log.start()?..log.end_of_keys()?)).collect::<Result<Vec<_>, LogError>>()?;
+    confirm_indexes(logs)?;
+    let mut unindexed = Vec::new();
+    let mut wants = Vec::new();
+    for (log, whole) in logs.iter().zip(whole) {
+        let holes = log.keys().holes_in(whole.clone()).unwrap_or_default();
+        // Whole logs are read one after the other. New records are few, and each partition's would take a round trip.
+        wants
+            .extend(holes.first().filter(|hole| **hole != whole).map(|hole| (&*log.partition, hole.clone())));
+        unindexed.extend(holes.into_iter().map(|hole| (*log, hole)));
+    }
+    announce(wants);
+    Ok(unindexed)
+}
+
+fn confirm_indexes(logs: &[&Snapshot]) -> Result<(), LogError> {
+    let fetched = logs.iter().filter(|log| log.partition.is_fetched_on_demand());
+    let indexes = Vec::from_iter(fetched.map(|log| (log.keys(), &*log.partition)));
+    keys::confirm_all(&indexes, logs.first().and_then(|first| first.shared.sidecars.as_ref()))
+}
+
+impl KeySearch {
+    /// Returns a search for each log in which the index can serve the key, which is named as in `by-key`. After an error a log is
+    /// searched without its index, and its reader reports the error if it lasts.
+    pub(crate) fn in_all(logs: &[&Snapshot], name: &[u8]) -> Vec<Option<Arc<Self>>> {
+        let has_cache = logs.iter().all(|log| log.shared.sidecars.is_some());
+        let is_usable = has_cache && confirm_indexes(logs).is_ok();
+        let search = |log: &&Snapshot| is_usable.then(|| Self::new(&log.listed_anew(), name))?.map(Arc::new);
+        logs.iter().map(search).collect()
+    }
+
+    fn new(log: &Snapshot, name: &[u8]) -> Option<Self> {
+        let hashes = hashes_of(log, name)?;
+        let skips = log.keys().skips(&log.partition, &hashes, log.shared.sidecars.as_ref()).ok()?;
+        // A reader has to meet a hole between segments to report it.
+        let is_whole = skips.is_empty() || log.holes_in(&ALL_OFFSETS).ok()?.is_empty();
+        is_whole.then(|| Self { view: log.view().clone(), skips })
+    }
+
+    /// Returns the collector for a reader that begins at `start`. Files are only indexed by `by-key` and `topicfs index`.
+    pub(crate) fn collector(&self, start: Offset) -> Option<Collector> {
+        self.view.partition.is_fetched_on_demand().then(|| self.view.keys().collector(start))
+    }
+
+    /// See [`KeyIndex::learn`](keys::KeyIndex::learn).
+    pub(crate) fn learn(&self, collector: &mut Collector) -> bool {
+        let cache = self.view.shared.sidecars.as_ref();
+        cache.is_some_and(|cache| self.view.keys().learn(&self.view.partition, collector, cache))
+    }
+}
+
+impl Drop for KeySearch {
+    fn drop(&mut self) {
+        let cache = self.view.shared.sidecars.as_ref();
+        cache.inspect(|cache| self.view.keys().save(&self.view.partition, cache));
+    }
+}
+
+/// Returns the hashes of all entries whose batches `--key` has to see. `None` if any key may be shown as this name.
+fn hashes_of(view: &PartitionView, name: &[u8]) -> Option<Vec<u64>> {
+    if view.may_show_key_if(name, || Ok(false)).ok()? {
+        return None;
+    }
+    let renderer = &view.renderer;
+    let spellings = renderer.schemas.as_ref().map(|schemas| schemas.key_texts(name));
+    let mut hashes = Vec::new();
+    for text in spellings.iter().flat_map(|texts| texts.iter()).map(|text| &**text).chain([name]) {
+        hashes.push(hash(text));
+        hashes.extend(renderer.stored_keys(text).iter().map(|stored| hash(stored)));
+    }
+    let encoding = renderer.encodings.key;
+    if !encoding.is_plain() && !matches!(encoding.way(), Way::As(_)) {
+        hashes.push(keys::FRAMED);
+    }
+    hashes.sort_unstable();
+    hashes.dedup();
+    Some(hashes)
+}
