@@ -44,6 +44,7 @@ public class MakeData {
             case "small-keys" -> lines(topic, 8_000_000, 100, 1, 1_000_000);
             case "month" -> lines(topic, 10_000_000, 1024, 259, 1_000_000);
             case "json-zstd", "json-lz4", "json-none" -> json(topic);
+            case "orders-lz4", "orders-snappy", "orders-gzip", "orders-zstd" -> orders(topic);
             default -> throw new IllegalArgumentException("no set " + set);
         };
         Properties p = new Properties();
@@ -60,7 +61,7 @@ public class MakeData {
             admin.listOffsets(ends).all().get();
         }
         // The producer's defaults: batch.size 16384, linger.ms 5, acks all, idempotent.
-        p.put("compression.type", set.startsWith("json-") ? set.substring(5) : "none");
+        p.put("compression.type", set.matches("(json|orders)-.*") ? set.split("-")[1] : "none");
         p.put("buffer.memory", 128L << 20);
         long count = 0;
         long bytes = 0;
@@ -127,6 +128,32 @@ public class MakeData {
             done[1] += value.length;
             byte[] key = ("user-" + user).getBytes(StandardCharsets.US_ASCII);
             return new ProducerRecord<>(topic, null, START + 50 * done[0]++, key, value);
+        };
+    }
+
+    /** Orders of 200 to 500 bytes with keys, 880 MB in total. Their many short fields take a codec longer than the sentences of `json`. */
+    static Records orders(String topic) {
+        var random = new SplittableRandom(3);
+        long[] done = {0, 0};
+        var text = new StringBuilder();
+        return () -> {
+            if (done[1] >= JSON_BYTES) return null;
+            int user = random.nextInt(200_000);
+            long time = START + 50 * done[0];
+            text.setLength(0);
+            text.append("{\"order\":").append(done[0]++).append(",\"trace\":\"").append(Long.toHexString(random.nextLong()))
+                    .append("\",\"customer\":{\"id\":").append(user).append(",\"name\":\"").append(word(random)).append(' ').append(word(random))
+                    .append("\",\"city\":\"").append(word(random)).append("\",\"zip\":\"").append(random.nextInt(100_000))
+                    .append("\"},\"status\":\"").append(word(random)).append("\",\"currency\":\"EUR\",\"created_ms\":").append(time)
+                    .append(",\"items\":[");
+            for (int left = random.nextInt(1, 7); left > 0; left--) {
+                text.append("{\"sku\":\"").append(word(random)).append('-').append(random.nextInt(100_000))
+                        .append("\",\"quantity\":").append(random.nextInt(1, 10)).append(",\"cents\":").append(random.nextInt(100_000))
+                        .append(left > 1 ? "}," : "}]}");
+            }
+            byte[] value = text.toString().getBytes(StandardCharsets.US_ASCII);
+            done[1] += value.length;
+            return new ProducerRecord<>(topic, null, time, ("user-" + user).getBytes(StandardCharsets.US_ASCII), value);
         };
     }
 

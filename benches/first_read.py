@@ -1,18 +1,20 @@
 #!/usr/bin/env python3
-"""Times whole topics as people read them: without options, with an empty cache, and into a pipe. The rivals are a tuned kcat and DuckDB.
+"""Times whole topics as people read them: without options, with an empty cache, and into a pipe. The rivals are a tuned kcat, franz-go
+and DuckDB.
 
-  benches/make-data.sh DIR {kib,small,json-none,json-lz4,json-zstd}{,-x24} json-lz4-x1000
+  benches/make-data.sh DIR {kib,small,json-none,json-lz4,json-zstd}{,-x24} json-lz4-x1000 orders-{lz4,snappy,gzip}-x24
   benches/broker.sh start DIR
   benches/first_read.py DIR [ROUNDS [PATTERN]]
 
 PATTERN chooses among the sets, as in 'json-*'. The jobs of a set run in turns, and must print the same number of bytes. The first run adds a backup
-and an export to DIR, 10 GB. TOPICFS is the program (default `topicfs` in PATH). This Python needs the package `duckdb`.
+and an export to DIR, 10 GB. TOPICFS is the program (default `topicfs` in PATH). It needs Go, and this Python needs the package `duckdb`.
 """
 
 import fnmatch
 import functools
 import os
 import shlex
+import shutil
 import statistics
 import subprocess
 import sys
@@ -35,8 +37,13 @@ from live import (
 )
 
 SETS = [name + width for width in ("", "-x24") for name in ("kib", "small", "json-none", "json-lz4", "json-zstd")] + ["json-lz4-x1000"]
+# These sets compare the codecs, on records with many short fields.
+CODEC_SETS = ["orders-lz4-x24", "orders-snappy-x24", "orders-gzip-x24"]
+RIVALS = {"kcat", "franz-go", "kcat -J", "DuckDB"}
 FILTERED_SET = "json-lz4-x24"
+KEYED_SET = "orders-lz4-x24"
 FILTER = '.value.amount > 4990 and .value.currency == "USD"'
+LOOPBACK_BYTES = Path("/sys/class/net/lo/statistics/rx_bytes")
 # The time of starting Python is not counted.
 DUCKDB = """
 import duckdb, sys, time
@@ -69,12 +76,13 @@ def kcat(topic: str, *flags: str) -> Result:
 
 
 def compare(topic: str, jobs: dict[str, Callable[[], Result]], rounds: int) -> list[int]:
-    """Prints the speed of each job beside the first one's. Returns the sizes of all outputs."""
+    """Prints the speed of each job beside the fastest rival's. Returns the sizes of all outputs."""
     columns = list(zip(*([job() for job in jobs.values()] for _ in range(rounds)), strict=True))
     medians = [statistics.median(result.seconds for result in column) for column in columns]
+    rival = min(seconds for name, seconds in zip(jobs, medians, strict=True) if name in RIVALS)
     for name, seconds, column in zip(jobs, medians, columns, strict=True):
         peak_mb = max(result.peak_kib for result in column) * 1024 // 1_000_000
-        print(f"{topic:15} {name:22} {seconds:6.2f} s {medians[0] / seconds:5.1f} x {peak_mb:5} MB", flush=True)
+        print(f"{topic:15} {name:22} {seconds:6.2f} s {rival / seconds:5.1f} x {peak_mb:5} MB", flush=True)
     return [result.size for column in columns for result in column]
 
 
@@ -90,6 +98,7 @@ def measure_values(directory: Path, topic: str, rounds: int) -> None:
     timed("cat", *data.glob(f"{topic}-[0-9]*/*.log"), *backup.rglob("*.log"))
     jobs = {
         "kcat": lambda: kcat(topic),
+        "franz-go": lambda: piped(directory / "franz", BOOT, topic),
         "directory": lambda: piped(TOPICFS, "cat", data, topic),
         "backup": lambda: piped(TOPICFS, "cat", backup, topic),
         "cluster": lambda: piped(TOPICFS, "cat", SOURCE, topic),
@@ -129,12 +138,42 @@ def measure_tail(directory: Path, topic: str) -> None:
             print(f"{topic:15} {'tail, ' + name:22} {seconds:6.2f} s, reads {metric(Path(point), f'{counter}_bytes_total') / 1e6:.2f} MB")
 
 
+def measure_keys(directory: Path, topic: str, rounds: int) -> None:
+    """Searches the cluster for one key after the other. Only the first search has no index, and none has cached records."""
+
+    def search(cache: str, *words: str) -> tuple[float, int]:
+        shutil.rmtree(Path(cache, "clusters"), ignore_errors=True)
+        before = int(LOOPBACK_BYTES.read_text())
+        seconds = piped(TOPICFS, "cat", "-o", f"cache_dir={cache}", SOURCE, *words).seconds
+        return seconds, int(LOOPBACK_BYTES.read_text()) - before
+
+    def in_turns() -> list[tuple[float, int]]:
+        with tempfile.TemporaryDirectory(dir=directory) as cache:
+            return [search(cache, *words) for words in searches.values()]
+
+    searches = {
+        "--key, cache=off": [topic, "--key", "user-1", "-o", "cache=off"],
+        "first --key": [topic, "--key", "user-1"],
+        "second --key": [topic, "--key", "user-2"],
+        "then by-key": [f"{topic}/by-key/user-3.txt"],
+    }
+    for name, column in zip(searches, zip(*(in_turns() for _ in range(rounds)), strict=True), strict=True):
+        seconds, downloaded = map(statistics.median, zip(*column, strict=True))
+        print(f"{topic:15} {name:22} {seconds:6.2f} s, downloads {downloaded / 1e6:.2f} MB", flush=True)
+
+
 def main(directory: Path, rounds: str = "5", pattern: str = "*") -> None:
-    warm_up(directory, SETS[0])
-    measure_tail(directory, SETS[0])
-    for topic in fnmatch.filter(SETS, pattern):
+    subprocess.run(["go", "build", "-C", Path(__file__).parent / "franz", "-buildvcs=false", "-o", directory / "franz"], check=True)
+    topics = fnmatch.filter(SETS + CODEC_SETS, pattern)
+    warm_up(directory, topics[0])
+    for topic in topics:
         measure_values(directory, topic, int(rounds))
-        measure_jsonl(directory, topic, int(rounds))
+        if topic in SETS:
+            measure_jsonl(directory, topic, int(rounds))
+        if topic == SETS[0]:
+            measure_tail(directory, topic)
+        if topic == KEYED_SET:
+            measure_keys(directory, topic, int(rounds))
         if topic == FILTERED_SET:
             measure_filter(directory, int(rounds))
 

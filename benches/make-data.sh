@@ -7,6 +7,7 @@
 #   json-zstd  ~1960000   300 to 600 of JSON     zstd
 #   json-lz4   the same   the same               lz4
 #   json-none  the same   the same               none
+#   orders-lz4 ~2400000   200 to 500 of JSON     lz4; not by default; many short fields. Also orders-snappy, orders-gzip and orders-zstd
 #   small-keys 8000000    100 bytes of words     none; not by default; 1,000,000 keys
 #   month      10000000   1 KiB of words         none; not by default; 10.8 GB in 103 segments of 100 MiB, 259 ms apart, 1,000,000 keys
 #

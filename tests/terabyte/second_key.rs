@@ -210,16 +210,17 @@ fn typed_keys_and_keys_that_name_a_schema_are_found_with_an_index_as_without_one
     let schemas = r#"mkdir s; echo '"int"' > s/7.avsc"#;
     assert_eq!(bash(directory.path(), schemas).0, 0);
     search(&cluster, directory.path(), SEARCHES[0], "other");
-    for (key, options, count) in [
-        ("42", "key=text", 3),
-        ("42", "schemas=$PWD/s", 4),
-        ("1099511627776", "key=long", 1),
-        ("3432", "key=hex", 1),
-        ("abababab-abab-abab-abab-abababababab", "key=uuid-binary", 1),
+    for (key, options, expected) in [
+        // The key whose schema is missing is a fault.
+        ("42", "key=text", (1, 3)),
+        ("42", "schemas=$PWD/s", (0, 4)),
+        ("1099511627776", "key=long", (0, 1)),
+        ("3432", "key=hex", (0, 1)),
+        ("abababab-abab-abab-abab-abababababab", "key=uuid-binary", (0, 1)),
     ] {
         let words = format!("{} -o {options}", SEARCHES[0]);
         let (status, found, said) = search(&cluster, directory.path(), &words, key);
-        assert_eq!((status, found.lines().count()), (0, count), "{options}: {found}{said}");
+        assert_eq!((status, found.lines().count()), expected, "{options}: {found}{said}");
         assert_eq!(
             search(&cluster, directory.path(), &format!("{words},cache=off"), key).1,
             found,
