@@ -131,7 +131,7 @@ public class MakeData {
         };
     }
 
-    /** Orders of 200 to 500 bytes with keys, 880 MB in total. Their many short fields take a codec longer than the sentences of `json`. */
+    /** Orders of 200 to 500 bytes with keys, 880 MB in total. */
     static Records orders(String topic) {
         var random = new SplittableRandom(3);
         long[] done = {0, 0};

@@ -2,7 +2,7 @@
 //
 //	franz ADDRESS TOPIC
 //
-// It reads each partition up to the end that the first fetch reports. No partition may be empty.
+// It reads each partition up to the high watermark that its fetches report. No partition may be empty.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 
 func main() {
 	address, topic := os.Args[1], os.Args[2]
-	// With Go's default, the garbage collector runs after every other fetch.
+	// The rival is tuned for speed: its garbage collector runs less often than by default.
 	debug.SetGCPercent(400)
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics(topic), kgo.FetchMaxBytes(8<<20))
 	check(err)

@@ -27,7 +27,7 @@ pub(super) fn look_up(fs: &Fs, caller: u32, parent: u64, name: &OsStr, answer: &
             fs.wait_before_lookup(parent, name, &|| answer.is_wanted())?;
         }
         let found = answer.is_wanted().then(|| fs.lookup_for(caller, parent, name));
-        // A download ends with an error when its caller is gone. That is no fault of the mount.
+        // A look-up stops its download with an error if the calling program has exited. The mount doesn't report that error.
         found.filter(|found| found.is_ok() || answer.is_wanted()).transpose()
     });
     match (found, answer.take()) {

@@ -264,7 +264,7 @@ impl Sidecars {
         self.cache.replace(path, write)
     }
 
-    /// Returns the entries whose names begin with `prefix`. Those of the last second may be missing.
+    /// Lists the cache files whose names begin with `prefix`. A file that is younger than [`LISTING_AGE`] may be missing.
     pub(super) fn paths_with(&self, prefix: &str) -> Vec<PathBuf> {
         let mut listing = self.listing.lock();
         listing.take_if(|(_, listed)| listed.elapsed() >= LISTING_AGE);

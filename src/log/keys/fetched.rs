@@ -20,7 +20,7 @@ use crate::storage::files::memory;
 use crate::threads::{allowance, progress};
 use crate::units::Offset;
 
-/// How old the cluster's word on an index may be when a search begins.
+/// A search begins with a check for log truncation, unless the last check is younger than this.
 const AGE_AT_START: Duration = Duration::from_secs(1);
 /// The same for its later steps. They go through the partitions one by one, so each question would take a round trip.
 const AGE_ON_THE_WAY: Duration = Duration::from_secs(60);

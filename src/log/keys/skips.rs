@@ -19,7 +19,7 @@ use crate::units::Offset;
 
 /// So many batches of a key are read one by one, however near they are to each other.
 const SINGLE_BATCHES: usize = 64;
-/// After these, a reader goes through up to this many bytes between two batches. That is faster than a round trip to a far cluster.
+/// A key with more than [`SINGLE_BATCHES`] batches is read in ranges. A range includes gaps up to this size, to save round trips.
 const NEAR_BYTES: f64 = 2e6;
 
 impl KeyIndex {

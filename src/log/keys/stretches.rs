@@ -187,7 +187,7 @@ impl Located<'_> {
         Ok(())
     }
 
-    /// Saves the stretches that are in memory, if that is worth it. Those that the cache doesn't take stay there.
+    /// Writes the unsaved part of the index to the cache, if that part covers enough of the log. It stays in memory if the cache is full.
     pub(super) fn save(&mut self) {
         let unsaved = self.stretches.all.iter().filter(|one| one.run.memory().is_some());
         if log_bytes(unsaved) * UNSAVED_SHARE >= log_bytes(&self.stretches.all) {
@@ -195,7 +195,7 @@ impl Located<'_> {
         }
     }
 
-    /// Moves all stretches to files. Those that the cache doesn't take get one without a name.
+    /// Moves the unsaved part of the index to the cache, or to a temporary file if the cache doesn't take it.
     fn free_memory(&mut self) -> io::Result<()> {
         while let Some(span) = self.stretches.first_in_memory() {
             if !self.try_to_save(span.clone()) {

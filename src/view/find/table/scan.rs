@@ -27,7 +27,7 @@ pub(super) struct Scan {
     pub(super) time: Option<Timestamp>,
 }
 
-/// What a scan does with offsets that retention deletes before it has read them.
+/// Whether a scan fails or goes on when the log start offset moves past its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Retention {
     /// The table is a file, whose start is fixed.
