@@ -127,9 +127,7 @@ pub(crate) fn compare_uploads(call: &Call<'_>, node: &Node) -> Result<bool, FsEr
     let mut has_changed = false;
     for Share { key, mut offsets, selects } in shares(call, node) {
         let snapshot = call.partition(&key)?;
-        let is_far_store =
-            snapshot.partition.has_far_files() && snapshot.segments()?.iter().any(|one| one.is_tiered());
-        if let (Selects::Period(period), true) = (selects, is_far_store) {
+        if let (Selects::Period(period), true) = (selects, snapshot.is_in_far_store()?) {
             let offset_at = |time| Ok::<_, LogError>(snapshot.first_at(time)?.unwrap_or(offsets.end));
             offsets = offset_at(period.from)?.plus(-1)..offset_at(period.to)?.next();
         }

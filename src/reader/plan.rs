@@ -174,8 +174,7 @@ impl Wanted {
         snapshot: &Snapshot,
         Range { start, end }: Range<Offset>,
     ) -> Result<Range<Offset>, LogError> {
-        let is_store =
-            snapshot.partition.has_far_files() && snapshot.segments()?.iter().any(|one| one.is_tiered());
+        let is_store = snapshot.is_in_far_store()?;
         Ok(match self.few.filter(|_| is_store) {
             Some(Few::First(count)) => {
                 let next = snapshot.nth_at(start, count)?;

@@ -160,6 +160,11 @@ impl Snapshot {
         self.listing().map(|(segments, _)| segments)
     }
 
+    /// Whether the log is in a tiered store, where each upload takes requests of its own.
+    pub(crate) fn is_in_far_store(&self) -> Result<bool, LogError> {
+        Ok(self.partition.has_far_files() && self.segments()?.iter().any(|one| one.is_tiered()))
+    }
+
     /// Returns the segments with these offsets, see [`Partition::segments_in`](crate::log::partition::Partition::segments_in).
     pub(crate) fn segments_in(
         &self,
