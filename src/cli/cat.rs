@@ -3,6 +3,9 @@
 use std::collections::VecDeque;
 use std::io::IsTerminal;
 use std::process::ExitCode;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::args::{CatArgs, PrintArgs};
 use super::output;
@@ -48,11 +51,12 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
         code: ExitCode::SUCCESS,
         hint: None,
         has_header: false,
-        deleted: Deletions::default(),
+        deleted: Arc::default(),
     };
     for (index, pattern) in paths.iter().enumerate() {
         let printed = cat.print_matches(pattern, &paths[index + 1..]);
-        if let Some(message) = std::mem::take(&mut cat.deleted).message("read") {
+        let deleted = std::mem::take(&mut *cat.deleted.lock());
+        if let Some(message) = deleted.message("read") {
             eprintln!("topicfs: {message}");
             cat.code = ExitCode::from(FOUND_WRONG);
         }
@@ -71,8 +75,8 @@ struct Cat<'a> {
     code: ExitCode,
     hint: Option<String>,
     has_header: bool,
-    /// The beginnings of logs that have expired while earlier files were printed.
-    deleted: Deletions,
+    /// The offsets of logs that have expired before they were printed.
+    deleted: Arc<Mutex<Deletions>>,
 }
 
 impl Cat<'_> {
@@ -137,7 +141,7 @@ impl Cat<'_> {
         let (mut is_empty, mut out) = (true, self.look.output(&fs.options));
         let header =
             if self.has_header && print.is_one_table(fs.formats()) { Format::Csv.header() } else { b"" };
-        let read = fs.read_whole(&file.node, |piece| {
+        let read = fs.read_remaining(&file.node, &self.deleted, |piece| {
             let rows = piece.strip_prefix(header).filter(|_| is_empty).unwrap_or(piece);
             is_empty &= piece.is_empty();
             self.has_header |= !is_empty;
@@ -167,11 +171,11 @@ impl Cat<'_> {
     }
 
     /// Looks a log up again. `None` unless retention has moved its start.
-    fn after_retention(&mut self, file: &ExistingPath) -> Option<ExistingPath> {
+    fn after_retention(&self, file: &ExistingPath) -> Option<ExistingPath> {
         let node = file.node.is_log().then(|| self.fs.resolve(&file.path).ok())??;
         let expired = gaps::expired_between(&self.fs.call(), &file.node, &node);
         for (partition, offsets) in &expired {
-            self.deleted.add(partition, offsets.clone());
+            self.deleted.lock().add(partition, offsets.clone());
         }
         (!expired.is_empty()).then(|| ExistingPath { path: file.path.clone(), node })
     }

@@ -185,6 +185,7 @@ fn readers_go_on_and_count_the_deleted_offsets_in_one_message() {
     for (command, fault) in [
         ("topicfs grep --format jsonl --where true '' $S t", 2),
         ("topicfs cat --where true $S t/all/log.jsonl", 1),
+        ("topicfs cat $S t/all/log.jsonl", 1),
         (
             "topicfs copy --create $S t d > /dev/null; status=$?; topicfs cat d t/all/log.jsonl 2> /dev/null; exit $status",
             1,
@@ -224,6 +225,42 @@ fn plain_cat_goes_on_with_the_logs_whose_beginnings_have_expired_before_their_tu
     let status = cat.end().code();
     let said = std::fs::read_to_string(directory.path().join("said")).unwrap();
     assert!(status == Some(1) && reported(&said) == 21 && output == expected, "{said}");
+}
+
+#[test]
+fn plain_cat_of_a_topic_goes_on_when_retention_overtakes_it() {
+    for (padding, options) in [(100_000, ""), (100_000, SMALL_CACHE), (900_000, "")] {
+        let (cluster, directory) = (SimulatedCluster::start(PARTITIONS, 0), tempfile::tempdir().unwrap());
+        let end = 20_000_000 / padding as i64;
+        (0..PARTITIONS).for_each(|partition| _ = cluster.fill(partition, 0..end, padding));
+        cluster.with(|state| state.fetch_max_bytes = 1 << 20);
+        let script = format!("exec topicfs cat {options} {} t 2> said", cluster.spec());
+        let mut cat = sh(directory.path(), &script).stdout(Stdio::piped()).start();
+        let (mut pipe, mut output) = (BufReader::new(cat.stdout.take().unwrap()), String::new());
+        pipe.read_line(&mut output).unwrap();
+        let starts = [0, end - 3, end - 1, end];
+        cluster.with(|state| {
+            state.logs.iter_mut().zip(starts).for_each(|(log, start)| log.delete_before(start));
+        });
+        pipe.read_to_string(&mut output).unwrap();
+        let (status, said) =
+            (cat.end().code(), std::fs::read_to_string(directory.path().join("said")).unwrap());
+        let place = |line: &str| {
+            let mut numbers = line.split(' ').map(|word| word.parse::<i64>().unwrap());
+            let partition = numbers.next().unwrap();
+            (numbers.next().unwrap(), partition)
+        };
+        let printed = Vec::from_iter(output.lines().map(place));
+        let remaining = (0..)
+            .zip(starts)
+            .flat_map(|(partition, start)| (start..end).map(move |offset| (offset, partition)));
+        assert!(
+            printed.is_sorted_by(|one, next| one < next) && { remaining }.all(|one| printed.contains(&one)),
+            "{said}"
+        );
+        let lacking = PARTITIONS as i64 * end - printed.len() as i64;
+        assert_eq!((status, said.lines().count(), reported(&said)), (Some(1), 1, lacking), "{said}");
+    }
 }
 
 #[test]

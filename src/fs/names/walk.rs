@@ -3,6 +3,9 @@
 use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::ops::Range;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::catalog::coordinators::next_records::NextRecords;
 use crate::decode::places::without_waiting;
@@ -21,6 +24,7 @@ use crate::fs::names::node::{Item, Node, PartitionKey, Records, RecordsKind};
 use crate::fs::names::{all, listing, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::{narrowing, schemas};
+use crate::log::gap::Deletions;
 use crate::log::pattern::has_wildcards;
 use crate::threads::progress::Total;
 use crate::units::Offset;
@@ -141,20 +145,42 @@ impl Fs {
     pub fn read_whole(
         &self,
         node: &Node,
+        write: impl FnMut(&[u8]) -> std::io::Result<()>,
+    ) -> Result<(), ReadError> {
+        self.pass_on(node, &self.content(0, node)?, write)
+    }
+
+    /// Like [`Self::read_whole`], but the log of a topic goes on where retention overtakes it. `deleted` gets the offsets that it lacks.
+    pub(crate) fn read_remaining(
+        &self,
+        node: &Node,
+        deleted: &Arc<Mutex<Deletions>>,
+        write: impl FnMut(&[u8]) -> std::io::Result<()>,
+    ) -> Result<(), ReadError> {
+        let content = self.content(0, node)?;
+        if let (Content::Merged(merged), true) = (&content, node.is_log()) {
+            merged.pass_deletions(deleted);
+        }
+        self.pass_on(node, &content, write)
+    }
+
+    fn pass_on(
+        &self,
+        node: &Node,
+        content: &Content,
         mut write: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ReadError> {
         /// A piece stays in the processor's cache, and a pipe has room for several.
         const PIECE: usize = 256 * 1024;
-        let content = self.content(0, node)?;
         self.check_gaps(node, Moment::Start)?;
         let (mut at, reader) = (0, Reader::default());
         loop {
             let read = content.read(&self.call(), at, PIECE)?;
             let len = read.len();
-            if let Content::RecordFile(record_file, _) = &content {
+            if let Content::RecordFile(record_file, _) = content {
                 record_file.read_ahead(&reader, at, len);
             }
-            self.not_text.check(&self.call(), node, Some(&content), at, read.iter());
+            self.not_text.check(&self.call(), node, Some(content), at, read.iter());
             read.iter().try_for_each(&mut write).map_err(ReadError::Write)?;
             if len == 0 || matches!(content, Content::Bytes(_)) && len < PIECE {
                 return Ok(self.check_gaps(node, Moment::End)?);

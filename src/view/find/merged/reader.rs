@@ -10,7 +10,10 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
+use crate::log::LogError;
+use crate::log::gap::Deletions;
 use crate::units::{Offset, Timestamp};
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
@@ -50,6 +53,8 @@ pub(super) struct Reader {
     weight: usize,
     /// The index of the partition that was loaded last, and how often in a row.
     streak: (usize, usize),
+    /// See [`Merged::pass_deletions`](super::Merged::pass_deletions).
+    pub(super) deleted: Option<Arc<Mutex<Deletions>>>,
 }
 
 /// The position in one partition.
@@ -93,6 +98,7 @@ impl Reader {
             heads: BinaryHeap::new(),
             weight: 0,
             streak: (0, 0),
+            deleted: None,
         }
     }
 
@@ -117,7 +123,7 @@ impl Reader {
     }
 
     /// Whether the reader has to begin a round before it can take a record.
-    pub(super) fn is_between_rounds(&self) -> bool {
+    fn is_between_rounds(&self) -> bool {
         self.heads.is_empty()
     }
 
@@ -130,9 +136,8 @@ impl Reader {
         for (index, end) in round.iter() {
             let cursor = &mut self.cursors[*index];
             (cursor.previous_end, cursor.end) = (cursor.end, *end);
-            if self.at == 0 && cursor.share.is_whole_log()? {
-                let chunks = Chunks::new(cursor.share.clone(), cursor.next..*end, round.len(), max_weight);
-                cursor.chunks = Some(Arc::new(chunks));
+            if self.at == 0 {
+                cursor.begin_chunks(round.len(), max_weight)?;
             }
         }
         let cursors = round.iter().map(|(index, _)| &self.cursors[*index]);
@@ -141,17 +146,31 @@ impl Reader {
         round.iter().try_for_each(|(index, _)| self.push_head(*index))
     }
 
+    /// Renders the round's next record again if it was too large to keep. Returns false if the round has no more records.
+    #[inline]
+    pub(super) fn load_head(&mut self) -> Result<bool, ViewError> {
+        while let Some(&Reverse((_, index))) = self.heads.peek() {
+            let Cursor { next, rendered: None, .. } = self.cursors[index] else { return Ok(true) };
+            self.load(index)?;
+            if self.cursors[index].next == next {
+                return Ok(true);
+            }
+            // Retention has deleted that record, so the partition needs a new place.
+            self.heads.pop();
+            self.cursors[index].restart();
+            self.push_head(index)?;
+        }
+        Ok(false)
+    }
+
     /// Passes the bytes of the round's next record to `put`, with those of its partition that follow it within `max_len` bytes.
-    /// Returns the index of the partition, and the last offset. The reader must not be between rounds.
+    /// Returns the index of the partition, and the last offset. [`Self::load_head`] must have found a record.
     pub(super) fn take(
         &mut self,
         max_len: usize,
         put: impl FnOnce(&[u8]) -> io::Result<()>,
     ) -> Result<(usize, Offset), ViewError> {
         let index = self.heads.pop().map_or(0, |Reverse((_, index))| index);
-        if self.cursors[index].rendered.is_none() {
-            self.load(index)?;
-        }
         if self.at >= AHEAD_FROM {
             self.cursors[index].render_ahead();
         }
@@ -207,6 +226,33 @@ impl Reader {
 
     /// Renders the next records of a partition, if this round has any.
     fn load(&mut self, index: usize) -> Result<(), ViewError> {
+        loop {
+            match self.try_to_load(index) {
+                Err(ViewError::Log(LogError::Stale { .. })) if self.pass_deleted(index)? => {}
+                loaded => return loaded,
+            }
+        }
+    }
+
+    /// Moves to the start of a partition if retention has overtaken the reader, and if it may go on. Returns whether it has moved.
+    fn pass_deleted(&mut self, index: usize) -> Result<bool, LogError> {
+        let Some(deleted) = self.deleted.clone() else { return Ok(false) };
+        self.unload(index);
+        let (partitions, max_weight) = (self.cursors.len(), self.equal_part());
+        let cursor = &mut self.cursors[index];
+        let partition = cursor.share.partition();
+        let offsets = cursor.next.max(cursor.previous_end)..partition.log_start()?.min(cursor.end);
+        if offsets.is_empty() || !partition.has_running_broker() {
+            return Ok(false);
+        }
+        cursor.next = offsets.end;
+        deleted.lock().add(&partition.name, offsets);
+        cursor.restart();
+        cursor.begin_chunks(partitions, max_weight)?;
+        Ok(true)
+    }
+
+    fn try_to_load(&mut self, index: usize) -> Result<(), ViewError> {
         let max_weight = self.max_weight();
         let cursor = &mut self.cursors[index];
         if cursor.next >= cursor.end {
@@ -244,6 +290,14 @@ impl Cursor {
             walk,
             rendered: None,
         }
+    }
+
+    fn begin_chunks(&mut self, partitions: usize, max_weight: usize) -> Result<(), LogError> {
+        if self.share.is_whole_log()? {
+            let chunks = Chunks::new(self.share.clone(), self.next..self.end, partitions, max_weight);
+            self.chunks = Some(Arc::new(chunks));
+        }
+        Ok(())
     }
 
     fn next_rendered(&mut self, max_weight: usize) -> Result<Option<Rendered>, ViewError> {
