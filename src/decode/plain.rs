@@ -64,6 +64,19 @@ impl PlainType {
         if matches!(self, Self::Uuid) && bytes.len() == 16 { Self::BinaryUuid } else { self }
     }
 
+    /// Whether the bytes are a number or a UUID of this type. It is quick enough for each key of a log, and false for other types.
+    pub(crate) fn is_surely(self, bytes: &[u8]) -> bool {
+        let fits_uuid = |(position, byte): (usize, &u8)| match position {
+            8 | 13 | 18 | 23 => *byte == b'-',
+            _ => byte.is_ascii_hexdigit(),
+        };
+        match (self.of(bytes), bytes.len()) {
+            (Self::Int, 4) | (Self::Long, 8) | (Self::BinaryUuid, 16) => true,
+            (Self::Uuid, 36) => bytes.iter().enumerate().all(fits_uuid),
+            _ => false,
+        }
+    }
+
     /// Appends the JSON. After an error, `out` may have a part of it.
     pub(super) fn decode(self, bytes: &[u8], context: Context<'_>, out: &mut Vec<u8>) -> Result<(), Fault> {
         match self {

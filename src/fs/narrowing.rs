@@ -14,15 +14,26 @@ use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
 use crate::view::condition::Condition;
 use crate::view::find::key_search;
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
 pub(crate) const OF_RECORDS: &str = "To read less, name a partition, or add a start such as --from last-1h";
 const OF_KEY: &str = "To read only the key's partition, name the producers' partitioner: -o key_partitioner=murmur2 for Java, \
     or crc32 for librdkafka. That misses the records from before partitions were added";
+const OF_DECODED_KEY: &str = "Decoded keys are not in the saved index, so each command scans for them. To look up several keys, \
+    use by-key/ in a mount, which keeps their index while it runs";
 
-/// Returns the advice for a scan that chooses records by `condition`.
-pub(crate) fn of_search(options: &Options, condition: &Condition) -> &'static str {
-    if condition.key().is_some() && options.client.key_partitioner.is_none() { OF_KEY } else { OF_RECORDS }
+/// Returns the advice for a scan of these partitions that chooses records by `condition`.
+pub(crate) fn of_search<'a>(
+    options: &Options,
+    condition: &Condition,
+    mut views: impl Iterator<Item = &'a PartitionView>,
+) -> &'static str {
+    let Some(key) = condition.key() else { return OF_RECORDS };
+    if views.any(|view| view.may_show_key_if(key, || Ok(view.has_met_decodable_keys())).unwrap_or(false)) {
+        return OF_DECODED_KEY;
+    }
+    if options.client.key_partitioner.is_none() { OF_KEY } else { OF_RECORDS }
 }
 
 /// Prepares a look-up by key, which may have to index these logs, and begins its step. A mount shows no steps, so it gets none.
@@ -32,6 +43,9 @@ pub(super) fn begin_indexing(call: &Call<'_>, logs: &[Rc<Snapshot>]) -> Result<O
         return Ok(None);
     }
     let step = Step::begin("indexing keys", extent(&unindexed));
+    if logs.iter().any(|log| log.has_met_decodable_keys()) {
+        return Ok(Some(step.advising(OF_DECODED_KEY)));
+    }
     let can_narrow = logs.len() > 1 && call.options.client.key_partitioner.is_none();
     Ok(Some(if can_narrow { step.advising(OF_KEY) } else { step }))
 }

@@ -1,7 +1,7 @@
-//! Validates batches that are no longer in the cache, for the index of keys.
+//! Validates what is known of a log from earlier reads, for the index of keys and for tables.
 
 use std::collections::BTreeMap;
-use std::hash::Hash;
+use std::hash::{Hash, Hasher};
 use std::io;
 use std::sync::Arc;
 use std::time::Instant;
@@ -46,6 +46,13 @@ impl LogHistory for Arc<Shared> {
                 return Err(failure.into_error(&self.path, "check the index of keys"));
             }
         }
+    }
+
+    fn term(&self, info: &PartitionInfo) -> u64 {
+        let mut hasher = SipHasher13::new();
+        let term = self.partition(info).state.lock().bounds.map(|bounds| bounds.term);
+        term.map(|term| (term.leader, term.epoch)).hash(&mut hasher);
+        hasher.finish()
     }
 }
 

@@ -5,6 +5,7 @@ mod keys;
 mod progress;
 mod rate;
 mod second_key;
+mod typed_keys;
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -54,7 +55,7 @@ impl Running {
             self.process.has_ended() || self.output().contains(text)
         });
         let output = self.output();
-        assert!(output.contains(text), "no {text:?} in {output:.2000}");
+        assert!(output.contains(text), "no {text:?} from {}: {output:.2000}", self.script);
         output
     }
 

@@ -16,7 +16,7 @@ use crate::common::simulated::{BROKERS, Log, SimulatedCluster, record};
 use crate::common::size::{scaled, some_of};
 
 /// Each of these prints the values of all records with a key.
-const SEARCHES: [&str; 4] = [
+pub(super) const SEARCHES: [&str; 4] = [
     "cat --key KEY $k t",
     "cat $k t/by-key/KEY.txt",
     "grep --format txt --key KEY '' $k t",
@@ -25,7 +25,12 @@ const SEARCHES: [&str; 4] = [
 const KEYS: usize = 12;
 
 /// Runs a search with an index that earlier ones may have saved, but without their records.
-fn search(cluster: &SimulatedCluster, directory: &Path, words: &str, key: &str) -> (i32, String, String) {
+pub(super) fn search(
+    cluster: &SimulatedCluster,
+    directory: &Path,
+    words: &str,
+    key: &str,
+) -> (i32, String, String) {
     if directory.join("cache/clusters").exists() {
         delete_cache(&directory.join("cache/clusters"));
     }
@@ -33,12 +38,12 @@ fn search(cluster: &SimulatedCluster, directory: &Path, words: &str, key: &str) 
     bash(directory, &format!("topicfs {words} -o cache_dir=$PWD/cache"))
 }
 
-fn size(cluster: &SimulatedCluster) -> usize {
+pub(super) fn size(cluster: &SimulatedCluster) -> usize {
     cluster.with(|state| state.logs.iter().map(Log::size).sum())
 }
 
 /// Appends batches of four records. The key of a record is `PARTITION-OFFSET`.
-fn append_unique(cluster: &SimulatedCluster, batches: i64, padding: usize) {
+pub(super) fn append_unique(cluster: &SimulatedCluster, batches: i64, padding: usize) {
     cluster.with(|state| {
         for (partition, log) in state.logs.iter_mut().enumerate() {
             let keyed = |offset| record(partition, offset, padding).with_key(format!("{partition}-{offset}"));
@@ -77,7 +82,7 @@ fn change(log: &mut Log, numbers: &mut Numbers) {
     let Some(end) = ends.get(numbers.below(ends.len().max(1))).copied() else {
         return append_random(log, numbers);
     };
-    match numbers.below(6) {
+    match numbers.below(7) {
         0 => log.delete_before((end - numbers.below(2) as i64).max(log.start)),
         1 => log.elect(numbers.below(BROKERS)),
         2 => log.elect_uncleanly(numbers.below(BROKERS), end),
@@ -88,6 +93,11 @@ fn change(log: &mut Log, numbers: &mut Numbers) {
             // A later truncation must not leave a log that ends without a batch.
             log.compact(|record| !ends.contains(&(record.offset + 1)) && has_newer(record));
         }
+        4 => {
+            // The cleaner may remove whole batches, but never those of the active segment.
+            let before_active = ends[ends.len().saturating_sub(2)].min(log.end - 4);
+            log.compact(|record| record.offset < before_active && record.offset % 16 < 8);
+        }
         _ => {}
     }
     append_random(log, numbers);
@@ -97,14 +107,14 @@ fn change(log: &mut Log, numbers: &mut Numbers) {
 fn a_search_finds_the_records_that_the_cluster_has_whatever_earlier_searches_have_saved() {
     let partial =
         ["head -n 1 --key KEY $k t", "tail -n 1 --key KEY $k t", "cat --from 30 --to 70 --key KEY $k t"];
-    for seed in 0..scaled(9) {
+    for seed in 0..scaled(12) {
         let numbers = &mut Numbers::new(seed);
         let (cluster, directory) = (SimulatedCluster::start(3, seed), tempfile::tempdir().unwrap());
         cluster.with(|state| {
             state.fetch_max_bytes = [700, 1 << 20][numbers.below(2)];
             state.hides_history = seed % 3 == 1;
         });
-        for step in 0..6 {
+        for step in 0..8 {
             cluster.with(|state| state.logs.iter_mut().for_each(|log| change(log, numbers)));
             search(&cluster, directory.path(), partial[numbers.below(partial.len())], "k0");
             let (words, key) = (SEARCHES[numbers.below(SEARCHES.len())], format!("k{}", numbers.below(KEYS)));
@@ -112,6 +122,10 @@ fn a_search_finds_the_records_that_the_cluster_has_whatever_earlier_searches_hav
             let expected = values_of(&cluster, &key);
             let context = format!("seed {seed}, step {step}, {words}: {said}");
             assert_eq!(sorted(output.lines()), expected, "{context}");
+            // The timestamps of each partition rise, so they decide the order. Only `grep` doesn't merge.
+            let offsets =
+                output.lines().map(|value| value.split(' ').nth(1).unwrap().parse::<i64>().unwrap());
+            assert!(words.starts_with("grep") || offsets.is_sorted(), "{context}: {output}");
             assert!(expected.is_empty() || status == 0 && said.is_empty(), "{context}");
         }
     }
@@ -185,48 +199,49 @@ fn a_search_from_the_end_does_not_go_further_back_each_time() {
             assert_eq!(search(&cluster, directory.path(), words, "1-37000").1, "1 37000 \n", "{words}");
             cluster.take_traffic().batch_bytes
         });
-        assert!(costs.iter().all(|cost| *cost < 2 * costs[0]), "{words}: {costs:?}");
+        assert!(costs.iter().all(|cost| *cost <= costs[0]), "{words}: {costs:?}");
     }
 }
 
 #[test]
-fn typed_keys_and_keys_that_name_a_schema_are_found_with_an_index_as_without_one() {
+fn a_new_leader_that_has_compacted_less_shows_all_its_records() {
+    for words in SEARCHES {
+        let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+        append_unique(&cluster, 20, 0);
+        let twin = SimulatedCluster::start(1, 0);
+        append_unique(&twin, 20, 0);
+        let mut replica = twin.with(|state| state.logs.remove(0));
+        cluster.with(|state| state.logs[0].compact(|record| record.offset == 33));
+        assert_eq!(search(&cluster, directory.path(), words, "0-33").1, "");
+        replica.elect(1);
+        cluster.with(|state| state.logs[0] = replica);
+        assert_eq!(search(&cluster, directory.path(), words, "0-33").1, "0 33 \n", "{words}");
+    }
+}
+
+#[test]
+fn the_index_of_a_compacted_log_serves_while_its_leader_stays() {
     let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
-    let keys: [&[u8]; 6] = [
-        b"42",
-        &42_i64.to_be_bytes(),
-        &42_i32.to_be_bytes(),
-        b"\0\0\0\0\x07\x54",
-        &[0xab; 16],
-        &(1_i64 << 40).to_be_bytes(),
-    ];
-    for key in keys {
-        append_unique(&cluster, 2, 0);
-        cluster.with(|state| {
-            let offset = state.logs[0].end;
-            state.logs[0].append(vec![record(0, offset, 0).with_key(key)]);
-        });
-    }
-    let schemas = r#"mkdir s; echo '"int"' > s/7.avsc"#;
-    assert_eq!(bash(directory.path(), schemas).0, 0);
+    append_unique(&cluster, 4000, 1000);
+    cluster.with(|state| state.logs[0].compact(|record| record.offset % 12 < 5));
     search(&cluster, directory.path(), SEARCHES[0], "other");
-    for (key, options, expected) in [
-        // The key whose schema is missing is a fault.
-        ("42", "key=text", (1, 3)),
-        ("42", "schemas=$PWD/s", (0, 4)),
-        ("1099511627776", "key=long", (0, 1)),
-        ("3432", "key=hex", (0, 1)),
-        ("abababab-abab-abab-abab-abababababab", "key=uuid-binary", (0, 1)),
-    ] {
-        let words = format!("{} -o {options}", SEARCHES[0]);
-        let (status, found, said) = search(&cluster, directory.path(), &words, key);
-        assert_eq!((status, found.lines().count()), expected, "{options}: {found}{said}");
-        assert_eq!(
-            search(&cluster, directory.path(), &format!("{words},cache=off"), key).1,
-            found,
-            "{options}"
-        );
+    for words in SEARCHES {
+        cluster.take_traffic();
+        assert!(search(&cluster, directory.path(), words, "0-1205").1.starts_with("0 1205 "), "{words}");
+        let traffic = cluster.take_traffic();
+        assert!(traffic.batch_bytes * 100 < size(&cluster), "{words}: {traffic:?}");
     }
+}
+
+#[test]
+fn an_index_that_cannot_be_saved_says_so() {
+    let (cluster, directory) = (SimulatedCluster::start(2, 0), tempfile::tempdir().unwrap());
+    append_unique(&cluster, 20, 0);
+    search(&cluster, directory.path(), SEARCHES[0], "0-0");
+    assert_eq!(bash(directory.path(), "set -e; for f in cache/*-keys-*; do rm $f; mkdir $f; done").0, 0);
+    let (status, output, said) = search(&cluster, directory.path(), SEARCHES[0], "1-33");
+    assert_eq!((status, &*output), (0, "1 33 \n"), "{said}");
+    assert!(said.lines().count() == 1 && said.contains("can't be saved"), "{said}");
 }
 
 #[test]
@@ -250,13 +265,16 @@ fn the_history_of_a_key_in_several_partitions_downloads_little() {
 fn a_frequent_key_takes_no_request_for_each_of_its_batches() {
     let cluster = SimulatedCluster::start(1, 0);
     let keyed = |offset| vec![record(0, offset, 100).with_key(format!("k{}", offset % 2))];
-    cluster.with(|state| (0..4000).for_each(|offset| state.logs[0].append(keyed(offset))));
+    let count = scaled(10_000);
+    cluster.with(|state| (0..2 * count as i64).for_each(|offset| state.logs[0].append(keyed(offset))));
     let directory = tempfile::tempdir().unwrap();
     for words in [SEARCHES[0], SEARCHES[0], SEARCHES[1]] {
         cluster.take_traffic();
-        assert_eq!(search(&cluster, directory.path(), words, "k1").1.lines().count(), 2000, "{words}");
+        assert_eq!(search(&cluster, directory.path(), words, "k1").1.lines().count(), count, "{words}");
         let traffic = cluster.take_traffic();
-        assert!(traffic.fetches < 100, "{words}: {traffic:?}");
+        // The reader of a file asks for the log's offsets again and again, by the clock.
+        let requests = if words.contains("by-key") { traffic.fetches } else { traffic.requests };
+        assert!(requests < 100, "{words}: {traffic:?}");
     }
 }
 
@@ -358,10 +376,9 @@ fn search_directory(directory: &Path, words: &str) -> (i32, String, String, u64)
 }
 
 fn index(directory: &Path) {
-    // A file that has just changed may change again within the same tick of the clock, so nothing is saved of it.
-    wait_until("the index is saved", || {
-        bash(directory, "topicfs index --by-key -o cache_dir=$PWD/cache d; ls cache/*-keys-*").0 == 0
-    });
+    let (status, _, said) =
+        bash(directory, "topicfs index --by-key -o cache_dir=$PWD/cache d && ls cache/*-keys-*");
+    assert_eq!(status, 0, "{said}");
 }
 
 #[test]

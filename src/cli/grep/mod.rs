@@ -57,8 +57,12 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     let mut session = Session::new(&fs, &request, &report)?;
     let pieces = session.add_partitions()?;
     let total = Total::ScannedOffsets(pieces.iter().map(Piece::count_wanted).fold(0, u64::saturating_add));
-    let _step = Step::begin("searching", total)
-        .advising(narrowing::of_search(&fs.options, &request.search.query.condition));
+    let views = pieces.iter().map(|piece| &**piece.snapshot.view());
+    let _step = Step::begin("searching", total).advising(narrowing::of_search(
+        &fs.options,
+        &request.search.query.condition,
+        views,
+    ));
     let searched = match args.newest_first {
         true => newest_first::run(&mut session, pieces).map_err(anyhow::Error::from),
         false => oldest_first::run(&mut session, pieces),

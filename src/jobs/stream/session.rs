@@ -143,11 +143,11 @@ impl Session<'_> {
         if self.request.is_for_program() {
             return step;
         }
-        let has_table = self.work.lanes.read().iter().any(|lane| lane.rows().is_some());
-        step.advising(if has_table {
+        let lanes = self.work.lanes.read();
+        step.advising(if lanes.iter().any(|lane| lane.rows().is_some()) {
             table::ADVICE
         } else {
-            narrowing::of_search(&self.fs.options, condition)
+            narrowing::of_search(&self.fs.options, condition, lanes.iter().map(|lane| &*lane.records.view))
         })
     }
 

@@ -2,9 +2,9 @@
 
 use std::io;
 
-use super::entry::{DAMAGE, Entry, FRAMED};
+use super::entry::{DAMAGE, Entry, FRAMED, MISFITS};
 use super::hash::hash;
-use super::keying::Keying;
+use super::keying::{Keying, Misfits};
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::units::{Offset, Position};
 
@@ -13,6 +13,8 @@ use crate::units::{Offset, Position};
 pub(super) struct EntryCollector {
     pub(super) entries: Vec<Entry>,
     pub(super) has_damage: bool,
+    /// Each of these has an entry already, and one is enough.
+    misfits: Misfits,
     text: Vec<u8>,
 }
 
@@ -59,8 +61,9 @@ impl EntryCollector {
             let Some(key) = record.key else { continue };
             let entry = |hash| Entry::new(hash, record.offset, position);
             match keying {
-                Keying::Stored { may_be_framed } => {
+                Keying::Stored { may_be_framed, misfits } => {
                     self.entries.push(entry(hash(key)));
+                    self.add_misfits(misfits(key), entry);
                     if may_be_framed(&record) {
                         framed = Some(entry(FRAMED));
                     }
@@ -75,5 +78,13 @@ impl EntryCollector {
         }
         self.entries.extend(framed);
         Ok(true)
+    }
+
+    fn add_misfits(&mut self, misfits: Misfits, entry: impl Fn(u64) -> Entry) {
+        let new = misfits & !self.misfits;
+        if new != 0 {
+            self.misfits |= new;
+            self.entries.extend(MISFITS.filter(|hash| new >> (hash - MISFITS.start) & 1 == 1).map(entry));
+        }
     }
 }

@@ -1,5 +1,7 @@
 //! An entry of the key index.
 
+use std::ops::Range;
+
 use zerocopy::byteorder::big_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
@@ -20,8 +22,10 @@ pub(super) const DAMAGE: u64 = 0;
 
 /// The hash of the entries that say that a batch has keys which may name a schema.
 pub(crate) const FRAMED: u64 = 1;
+/// The hashes of the entries that say that some key is not of a type, one for each bit of [`Misfits`](super::keying::Misfits).
+pub(crate) const MISFITS: Range<u64> = 2..10;
 /// Smaller hashes are not those of keys.
-pub(crate) const FIRST_KEY_HASH: u64 = 2;
+pub(crate) const FIRST_KEY_HASH: u64 = MISFITS.end;
 
 /// Bytes of an entry, in memory and in files.
 pub(super) const ENTRY_LEN: usize = 20;

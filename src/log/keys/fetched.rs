@@ -79,6 +79,12 @@ impl KeyIndex {
         Some(self.stretches.try_lock()?.covered().outside(offsets).collect())
     }
 
+    /// Whether the indexed offsets have keys that may name a schema. False while another thread uses the index.
+    pub(crate) fn has_met_framed_keys(&self) -> bool {
+        let entries = self.stretches.try_lock().map(|stretches| stretches.entries(Vec::new()));
+        entries.is_some_and(|entries| entries.has_framed_keys().unwrap_or(false))
+    }
+
     /// Returns a collector for a reader that begins at `start`.
     pub(crate) fn collector(&self, start: Offset) -> Collector {
         Collector::new(self.keying.clone(), self.space.clone(), start)

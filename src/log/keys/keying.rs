@@ -7,17 +7,20 @@ use crate::format::record::Record;
 /// Appends the text of a record's key. Returns false if it has none.
 type PushText = Box<dyn Fn(&Record<'_>, &mut Vec<u8>) -> io::Result<bool> + Send + Sync>;
 
+/// A bit for each of the caller's types that a key is not of.
+pub(crate) type Misfits = u8;
+
 pub(crate) enum Keying {
-    /// By the bytes of its key. The index also notes whether `may_be_framed` holds for any record.
-    Stored { may_be_framed: fn(&Record<'_>) -> bool },
+    /// By the bytes of its key. The index also notes whether `may_be_framed` holds for any record, and the `misfits` of all keys.
+    Stored { may_be_framed: fn(&Record<'_>) -> bool, misfits: fn(&[u8]) -> Misfits },
     /// By a text that the caller makes of its key.
     Shown(PushText),
 }
 
-/// Leaves it open for each key whether it names a schema.
+/// Leaves it open for each key whether it names a schema, and which type it has.
 impl Default for Keying {
     fn default() -> Self {
-        Self::Stored { may_be_framed: |_| true }
+        Self::Stored { may_be_framed: |_| true, misfits: |_| Misfits::MAX }
     }
 }
 

@@ -51,7 +51,8 @@ impl Ranges {
         self.outside(offsets).map(|part| part.end.0.abs_diff(part.start.0)).fold(0, u64::saturating_add)
     }
 
-    /// Goes back from `end` until `count` offsets outside the set are passed, and returns that offset.
+    /// Goes back from `end` until `count` offsets outside the set are passed, and returns that offset. It stops just below the first range:
+    /// the next step may not be needed, and a repeated search would go further back each time.
     pub(crate) fn go_back(&self, end: Offset, count: i64) -> Offset {
         let (mut at, mut left) = (end, count);
         for range in self.0[..self.0.partition_point(|range| range.start < end)].iter().rev() {
@@ -61,7 +62,8 @@ impl Ranges {
             }
             (at, left) = (range.start, left - between);
         }
-        at.plus(-left)
+        let floor = self.0.first().filter(|first| first.start < end).map(|first| first.start.plus(-1));
+        at.plus(-left).max(floor.unwrap_or(Offset(i64::MIN)))
     }
 
     /// Returns the offsets of this set that are not in `other`.
@@ -85,7 +87,10 @@ mod tests {
             let set = Ranges::from_iter(ranges.clone());
             let outside = set.outside(wanted.clone()).flat_map(|part| part.start.0..part.end.0);
             assert!(outside.eq((wanted.start.0..wanted.end.0).filter(is_outside)), "{wanted:?} {ranges:?}");
-            assert_eq!(set.count_outside(set.go_back(wanted.end, 3)..wanted.end), 3, "{wanted:?} {ranges:?}");
+            let back = set.go_back(wanted.end, 3);
+            let passed = set.count_outside(back..wanted.end);
+            let is_below_set = set.0.first().is_some_and(|first| back.next() == first.start);
+            assert!(passed == 3 || is_below_set && (1..3).contains(&passed), "{wanted:?} {ranges:?}");
         }
     }
 }

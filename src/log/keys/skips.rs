@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::batch::batch;
 use super::entries::Entries;
-use super::entry::Entry;
+use super::entry::{DAMAGE, Entry, MISFITS};
 use super::index::KeyIndex;
 use super::ranges::Ranges;
 use super::run::Merged;
@@ -24,7 +24,7 @@ const NEAR_BYTES: f64 = 2e6;
 
 impl KeyIndex {
     /// Returns offsets whose records have none of these hashes. The index of a cluster must be confirmed. A corrupt index is
-    /// deleted, and rules nothing out.
+    /// deleted, and rules nothing out. Neither does one that has any of the [`MISFITS`] among the hashes.
     pub(crate) fn skips(
         &self,
         partition: &Partition,
@@ -36,7 +36,9 @@ impl KeyIndex {
         }
         let mut stretches = self.stretches.lock();
         let places = stretches.entries(Vec::new()).places(hashes, stretches.offset_bytes());
-        let Ok(places) = places.inspect_err(|_| stretches.discard()) else { return Ok(Ranges::default()) };
+        let Ok(Some(places)) = places.inspect_err(|_| stretches.discard()) else {
+            return Ok(Ranges::default());
+        };
         let places = places.into_iter().map(|(first, end)| first.first_fetched_offset()..end);
         Ok(stretches.covered().without(&places.collect()))
     }
@@ -53,12 +55,8 @@ impl KeyIndex {
         // How much of an upload is read depends on the next one.
         let covered =
             Vec::from_iter(segments.iter().filter(|one| saved.has_scanned(one) && !one.is_tiered()));
-        let entries = Entries::new(saved.runs().into());
-        let found = entries
-            .last_damage()
-            .and_then(|damage| Ok((damage, entries.places(hashes, offset_bytes(&covered))?)));
-        // A reader has to meet damage to report it.
-        let Ok((None, found)) = found.inspect_err(|_| saved.discard()) else { return Ok(Ranges::default()) };
+        let found = Entries::new(saved.runs().into()).places(hashes, offset_bytes(&covered));
+        let Ok(Some(found)) = found.inspect_err(|_| saved.discard()) else { return Ok(Ranges::default()) };
         let mut places = Vec::new();
         for (first, end) in found {
             let batch = batch(partition, &first)?;
@@ -73,7 +71,13 @@ impl KeyIndex {
 
 impl Entries {
     /// Returns the entries with these hashes in groups that are read in one go: the first entry of each, and the offset after it.
-    fn places(&self, hashes: &[u64], offset_bytes: f64) -> io::Result<Vec<(Entry, Offset)>> {
+    /// `None` if there is damage or a key of the wrong type. A reader has to meet those to report them.
+    fn places(&self, hashes: &[u64], offset_bytes: f64) -> io::Result<Option<Vec<(Entry, Offset)>>> {
+        for fault in hashes.iter().filter(|hash| MISFITS.contains(hash)).chain([&DAMAGE]) {
+            if self.first_from(*fault, Offset(0))?.is_some() {
+                return Ok(None);
+            }
+        }
         let near = (NEAR_BYTES / offset_bytes) as u64;
         let mut all = Vec::new();
         for hash in hashes {
@@ -90,7 +94,7 @@ impl Entries {
             }
             all.append(&mut own);
         }
-        Ok(all)
+        Ok(Some(all))
     }
 }
 

@@ -74,10 +74,11 @@ impl KeySpace {
             return true;
         }
         topic.set(partition, before);
-        if !std::mem::replace(&mut topic.is_refused, true) {
+        drop(saved);
+        if self.refuse(partition) {
             tracing::warn!(
                 "{}: the index of keys doesn't fit into the cache of {}, so the next search for a key reads the rest of the topic again. \
-                 Raise -o cache_limit; the index takes {ENTRY_LEN} bytes for each key in each batch",
+                 Raise -o cache_limit, and keep twice that much disk space free. The index takes {ENTRY_LEN} bytes for each key in each batch",
                 partition.name.topic,
                 HumanBytes(capacity)
             );

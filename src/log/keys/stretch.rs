@@ -1,7 +1,9 @@
 //! The entries for a range of offsets in a cluster's log, and their file in the cache.
 //!
-//! A stretch stays true while retention and the cleaner remove records: it then names batches in vain, but misses none. Only a
+//! A stretch stays true while retention and the cleaner remove records: it then names batches in vain, but misses none. A
 //! truncation makes it wrong. So it keeps its last batch, by which the cluster can tell.
+//!
+//! Each replica compacts by itself. So a stretch of compacted offsets also lacks records that the next leader may still have.
 
 use std::fs;
 use std::io;
@@ -19,7 +21,7 @@ use super::run::{Merged, Run};
 use super::sorted_file::SortedFile;
 use super::space::KeySpace;
 use crate::format::batch::{Batch, Decoder, Limits};
-use crate::log::partition::Partition;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::sidecar::Sidecars;
 use crate::log::source::on_demand::{HEAD_LEN, SeenBatch};
 use crate::storage::cache::open_file;
@@ -32,6 +34,10 @@ pub(super) struct Stretch {
     pub(super) last: SeenBatch,
     /// The size of the batches.
     pub(super) log_bytes: u64,
+    /// Whether some offsets had no record.
+    pub(super) is_compacted: bool,
+    /// See [`LogHistory::term`](crate::log::source::on_demand::LogHistory::term). It is set when the stretch is added to an index.
+    pub(super) term: u64,
     pub(super) run: Arc<Run>,
 }
 
@@ -52,6 +58,8 @@ struct Stored {
     /// -1 if the batch has none.
     epoch: I32,
     head: [u8; HEAD_LEN],
+    is_compacted: u8,
+    term: U64,
 }
 
 /// Makes stretches of the batches that a reader passes, in the order of the log.
@@ -62,6 +70,7 @@ pub(crate) struct Collector {
     /// No batch from this offset on was left out.
     pub(super) start: Offset,
     last: Option<SeenBatch>,
+    is_compacted: bool,
     pub(super) log_bytes: u64,
     pub(super) collected: EntryCollector,
 }
@@ -92,6 +101,8 @@ impl Stretch {
             start: Offset(stored.start.get()),
             last: SeenBatch { last_offset: Offset(stored.last_offset.get()), epoch, head: stored.head },
             log_bytes: stored.log_bytes.get(),
+            is_compacted: stored.is_compacted != 0,
+            term: stored.term.get(),
             run: Arc::new(Run::in_file(space, Vec::new(), file, Some(path))),
         })
     }
@@ -100,12 +111,15 @@ impl Stretch {
     pub(super) fn join(space: &Arc<KeySpace>, all: &[Self], home: Option<Home<'_>>) -> io::Result<Self> {
         let (first, Self { last, .. }) = all.first().zip(all.last()).ok_or(io::ErrorKind::InvalidInput)?;
         let log_bytes: u64 = all.iter().map(|one| one.log_bytes).sum();
+        let Self { is_compacted, term, .. } = *all.iter().find(|one| one.is_compacted).unwrap_or(first);
         let stored = Stored {
             start: first.start.0.into(),
             log_bytes: log_bytes.into(),
             last_offset: last.last_offset.0.into(),
             epoch: last.epoch.map_or(-1, |epoch| epoch.0).into(),
             head: last.head,
+            is_compacted: is_compacted.into(),
+            term: term.into(),
         };
         let count = all.iter().map(|one| one.run.len()).sum();
         let entries = Merged::new(all.iter().map(|one| &one.run), (0, 0))?;
@@ -120,13 +134,21 @@ impl Stretch {
             }
             None => Run::in_file(space, Vec::new(), write(space.nameless()?)?, None),
         };
-        Ok(Self { start: first.start, last: *last, log_bytes, run: Arc::new(run) })
+        Ok(Self { start: first.start, last: *last, log_bytes, is_compacted, term, run: Arc::new(run) })
     }
 }
 
 impl Collector {
     pub(super) fn new(keying: Arc<Keying>, space: Arc<KeySpace>, start: Offset) -> Self {
-        Self { keying, space, start, last: None, log_bytes: 0, collected: EntryCollector::default() }
+        Self {
+            keying,
+            space,
+            start,
+            last: None,
+            is_compacted: false,
+            log_bytes: 0,
+            collected: EntryCollector::default(),
+        }
     }
 
     /// Adds the next batch, unless it was added before.
@@ -140,6 +162,8 @@ impl Collector {
             return Ok(());
         }
         self.collected.add(&self.keying, batch, decoder, limits, position_of_fetched)?;
+        let expected = self.last.map_or(self.start, |last| last.last_offset.next());
+        self.is_compacted |= batch.header.lacks_offsets(expected..ALL_OFFSETS.end);
         self.last = Some(SeenBatch::of(batch));
         self.log_bytes += batch.bytes.len() as u64;
         Ok(())
@@ -160,7 +184,8 @@ impl Collector {
         let EntryCollector { entries, has_damage, .. } = std::mem::take(&mut self.collected);
         let run = Arc::new(Run::in_memory(&self.space, Vec::new(), sorted(&entries)));
         let Some(last) = self.last else { return has_damage.then_some(Collected::Doubtful(run)) };
-        let stretch = Stretch { start: self.start, last, log_bytes: self.log_bytes, run };
+        let Self { start, log_bytes, is_compacted, .. } = *self;
+        let stretch = Stretch { start, last, log_bytes, is_compacted, term: 0, run };
         self.restart(stretch.offsets().end);
         if has_damage || partition.unanswered().iter().any(|gap| gap.touches(&stretch.offsets())) {
             return Some(Collected::Doubtful(stretch.run));

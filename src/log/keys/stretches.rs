@@ -43,6 +43,7 @@ struct Confirmation {
     at: Instant,
     truncations: usize,
     log_start: Offset,
+    term: u64,
 }
 
 /// The stretches of a partition, and the cache for them.
@@ -175,10 +176,11 @@ impl Located<'_> {
     /// # Errors
     /// [`LogError::Stale`] after a truncation, which the older stretches may not have survived. Also if a file can't be written.
     pub(super) fn add(&mut self, stretch: Stretch) -> Result<(), LogError> {
-        if !self.is_untruncated() {
+        let Some(Confirmation { term, .. }) = self.stretches.confirmed.filter(|_| self.is_untruncated())
+        else {
             return Err(self.partition.stale());
-        }
-        self.stretches.all.push(stretch);
+        };
+        self.stretches.all.push(Stretch { term, ..stretch });
         self.stretches.sort();
         let in_memory = self.stretches.runs().filter(|run| run.memory().is_some()).count();
         if in_memory > MAX_IN_MEMORY || self.stretches.space.is_full() {
@@ -248,9 +250,11 @@ impl Located<'_> {
             stretches.all.extend(paths.into_iter().filter_map(|path| Stretch::open(&stretches.space, path)));
             stretches.sort();
         }
-        let expired = stretches.all.extract_if(.., |one| one.last.last_offset < log_start);
-        expired.for_each(|one| one.run.remove_file());
-        Ok(Confirmation { at: Instant::now(), truncations, log_start })
+        let term = history.map_or(0, |history| history.term(self.partition));
+        let is_outdated =
+            |one: &mut Stretch| one.last.last_offset < log_start || one.is_compacted && one.term != term;
+        stretches.all.extract_if(.., is_outdated).for_each(|one| one.run.remove_file());
+        Ok(Confirmation { at: Instant::now(), truncations, log_start, term })
     }
 }
 

@@ -91,7 +91,7 @@ pub(crate) trait UnlistedRuns: Debug + Sync {
     fn list_all(&self, partition: &PartitionInfo, lasting: Lasting);
 }
 
-/// Tells whether a live cluster has truncated a log since an earlier process has read it.
+/// Tells whether a live cluster has changed a log since it was read, also by an earlier process.
 pub(crate) trait LogHistory: Debug + Sync {
     /// Returns a name for the partition that is the same in each process. `None` if the cluster has none.
     fn lasting_id(&self, partition: &PartitionInfo) -> Option<SegmentId>;
@@ -102,6 +102,9 @@ pub(crate) trait LogHistory: Debug + Sync {
     /// # Errors
     /// If the cluster doesn't answer.
     fn confirm(&self, batches: &[(&PartitionInfo, SeenBatch)]) -> Result<Vec<bool>, LogError>;
+
+    /// Returns a number that changes with each election of the partition's leader. The partition's offsets must be known.
+    fn term(&self, partition: &PartitionInfo) -> u64;
 }
 
 /// Identifies a batch that was read.

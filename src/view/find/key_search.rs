@@ -13,7 +13,7 @@ use crate::log::keys::{self, Collector, Ranges};
 use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::Offset;
-use crate::view::records::partition_view::PartitionView;
+use crate::view::records::partition_view::{KEY_TYPES, PartitionView};
 use crate::view::records::snapshot::Snapshot;
 
 /// The search for a key in one partition. It saves the index when it is dropped.
@@ -58,15 +58,19 @@ impl KeySearch {
     /// Returns a search for each log in which the index can serve the key, which is named as in `by-key`. After an error a log is
     /// searched without its index, and its reader reports the error if it lasts.
     pub(crate) fn in_all(logs: &[&Snapshot], name: &[u8]) -> Vec<Option<Arc<Self>>> {
-        let has_cache = logs.iter().all(|log| log.shared.sidecars.is_some());
-        let is_usable = has_cache && confirm_indexes(logs).is_ok();
-        let search = |log: &&Snapshot| is_usable.then(|| Self::new(&log.listed_anew(), name))?.map(Arc::new);
-        logs.iter().map(search).collect()
+        let hashes = Vec::from_iter(
+            logs.iter().map(|log| log.shared.sidecars.as_ref().and_then(|_| hashes_of(log, name))),
+        );
+        let served = logs.iter().zip(&hashes).filter(|(_, hashes)| hashes.is_some());
+        let is_confirmed = confirm_indexes(&Vec::from_iter(served.map(|(log, _)| *log))).is_ok();
+        let search = |(log, hashes): (&&Snapshot, Option<Vec<u64>>)| {
+            Self::new(&log.listed_anew(), &hashes.filter(|_| is_confirmed)?).map(Arc::new)
+        };
+        logs.iter().zip(hashes).map(search).collect()
     }
 
-    fn new(log: &Snapshot, name: &[u8]) -> Option<Self> {
-        let hashes = hashes_of(log, name)?;
-        let skips = log.keys().skips(&log.partition, &hashes, log.shared.sidecars.as_ref()).ok()?;
+    fn new(log: &Snapshot, hashes: &[u64]) -> Option<Self> {
+        let skips = log.keys().skips(&log.partition, hashes, log.shared.sidecars.as_ref()).ok()?;
         // A reader has to meet a hole between segments to report it.
         let is_whole = skips.is_empty() || log.holes_in(&ALL_OFFSETS).ok()?.is_empty();
         is_whole.then(|| Self { view: log.view().clone(), skips })
@@ -91,6 +95,14 @@ impl Drop for KeySearch {
     }
 }
 
+impl PartitionView {
+    /// Whether the index of a cluster has met keys that may name a schema, and there is a place to look it up.
+    pub(crate) fn has_met_decodable_keys(&self) -> bool {
+        let has_places = self.renderer.schemas.as_ref().is_some_and(|schemas| schemas.has_places());
+        has_places && self.partition.is_fetched_on_demand() && self.keys().has_met_framed_keys()
+    }
+}
+
 /// Returns the hashes of all entries whose batches `--key` has to see. `None` if any key may be shown as this name.
 fn hashes_of(view: &PartitionView, name: &[u8]) -> Option<Vec<u64>> {
     if view.may_show_key_if(name, || Ok(false)).ok()? {
@@ -103,9 +115,10 @@ fn hashes_of(view: &PartitionView, name: &[u8]) -> Option<Vec<u64>> {
         hashes.push(hash(text));
         hashes.extend(renderer.stored_keys(text).iter().map(|stored| hash(stored)));
     }
-    let encoding = renderer.encodings.key;
-    if !encoding.is_plain() && !matches!(encoding.way(), Way::As(_)) {
-        hashes.push(keys::FRAMED);
+    match renderer.encodings.key.way() {
+        _ if renderer.encodings.key.is_plain() => {}
+        Way::As(plain) => hashes.push(keys::MISFITS.zip(KEY_TYPES).find(|(_, own)| *own == plain)?.0),
+        Way::IfPossible | Way::WithSchema => hashes.push(keys::FRAMED),
     }
     hashes.sort_unstable();
     hashes.dedup();

@@ -7,9 +7,9 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::decode::{SchemaId, may_have_framed_key};
+use crate::decode::{PlainType, SchemaId, may_have_framed_key};
 use crate::log::LogError;
-use crate::log::keys::{KeyIndex, Keying};
+use crate::log::keys::{KeyIndex, Keying, Misfits};
 use crate::log::partition::Partition;
 use crate::log::transactions::nearby::NearbyTransactions;
 use crate::log::transactions::{TransactionOutcomes, Transactions};
@@ -20,6 +20,10 @@ use crate::view::formats::format::Format;
 use crate::view::formats::renderer::{Renderer, Rendering};
 use crate::view::records::damage::Problems;
 use crate::view::scope::Scope;
+
+/// The types of keys that the index serves, in the order of their bits in [`Misfits`]. Saved indexes depend on this order.
+pub(in crate::view) const KEY_TYPES: [PlainType; 4] =
+    [PlainType::Int, PlainType::Long, PlainType::Uuid, PlainType::BinaryUuid];
 
 /// The state of a partition that outlives a request. A request reads the partition through a `Snapshot`.
 #[derive(Debug)]
@@ -96,7 +100,7 @@ impl PartitionView {
 
     /// The index of keys. Creates it if needed.
     pub(in crate::view) fn keys(&self) -> &KeyIndex {
-        let keying = Keying::Stored { may_be_framed: may_have_framed_key };
+        let keying = Keying::Stored { may_be_framed: may_have_framed_key, misfits };
         self.keys.get_or_init(|| Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying)))
     }
 
@@ -148,4 +152,8 @@ impl PartitionView {
     pub fn knows_transactions(&self) -> bool {
         self.transactions.is_known()
     }
+}
+
+fn misfits(key: &[u8]) -> Misfits {
+    KEY_TYPES.iter().rfold(0, |bits, plain| bits << 1 | Misfits::from(!plain.is_surely(key)))
 }

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::Stdio;
 use std::time::Duration;
 
+use super::keys::Searched;
 use super::{Client, Cluster, assert_prints, lines};
 use crate::common::mounted::wait_until;
 use crate::common::readers::{Program, Reader};
@@ -107,14 +108,22 @@ pub(super) fn an_unclean_election_ends_only_the_readers_of_replaced_records(clus
     const COUNTS: [(usize, usize); 4] = [(3, 7), (3, 3), (3, 1), (0, 7)];
     let replicas = ["2:3"; COUNTS.len()].join(",");
     cluster.run("create", &["unclean", &replicas, "unclean.leader.election.enable=true"]);
-    cluster.run("leader", &["unclean", "2", "2:3"]);
+    cluster.run("create", &["keyed", "2:3", "unclean.leader.election.enable=true"]);
+    let await_leaders = |leader, in_sync| {
+        ["unclean", "keyed"].into_iter().for_each(|topic| cluster.run("leader", &[topic, leader, in_sync]));
+    };
+    await_leaders("2", "2:3");
+    cluster.produce("keyed", 0, "a:both\n");
     let client = Client::new(cluster.relayed_source(), "3m");
     let partitions = 0..COUNTS.len();
     let follow = |partition| client.reader(Program::Cat, &format!("unclean/{partition}/follow"));
     let mut readers: Vec<_> = partitions.clone().map(follow).collect();
     partitions.clone().for_each(|partition| cluster.produce("unclean", partition, &lines("both", 3)));
     cluster.stop("3");
-    cluster.run("leader", &["unclean", "2", "2"]);
+    await_leaders("2", "2");
+    cluster.produce("keyed", 0, "a:lost\n");
+    let searched = Searched::new(cluster, "keyed");
+    searched.check("a");
     for (partition, (lost, _)) in COUNTS.into_iter().enumerate() {
         cluster.produce("unclean", partition, &lines("lost", lost));
         assert_prints(&mut readers[partition], &(lines("both", 3) + &lines("lost", lost)));
@@ -124,7 +133,9 @@ pub(super) fn an_unclean_election_ends_only_the_readers_of_replaced_records(clus
     cluster.brokers.relay("3").hold(Held::Everything);
     cluster.stop("2");
     cluster.start("3");
-    cluster.run("leader", &["unclean", "3", "3"]);
+    await_leaders("3", "3");
+    cluster.produce("keyed", 0, "b:anew\n");
+    ["b", "a"].into_iter().for_each(|key| searched.check(key));
     for (partition, (_, new)) in COUNTS.into_iter().enumerate() {
         lines("anew", new).split_inclusive('\n').for_each(|line| cluster.produce("unclean", partition, line));
     }
