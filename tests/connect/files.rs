@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::process::Command;
+use std::time::Instant;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -89,6 +90,7 @@ fn each_kind_of_file_connects_or_is_refused_with_its_cause() {
     lab.tokens();
     lab.wrong_protocols();
     lab.isolation();
+    lab.rate();
     broker.stop(&mut lab.kafka);
 }
 
@@ -426,6 +428,19 @@ impl Lab {
             }
         }
         self.refuses("MUTUAL", "", "the listener expects TLS");
+    }
+
+    /// The transfer takes longer than the time limit.
+    fn rate(&mut self) {
+        let boot = self.addresses["PLAINTEXT"].clone();
+        self.kafka.run(&["create", &boot, "large", "1", KEEP]);
+        self.kafka.run(&["fill", &boot, "large", "400", &"v".repeat(10_000), "1"]);
+        let file = self.file("TLS", KCAT_TRUST);
+        let begun = Instant::now();
+        let (code, output, said) = self.user.cat(&["-o", "max_rate=1M,cluster_timeout=3s", &file, "large"]);
+        assert_eq!((code, output.lines().count()), (0, 400), "{said}");
+        let rate = output.len() as f64 / begun.elapsed().as_secs_f64();
+        assert!(rate < 1.1 * f64::from(1 << 20), "{rate}");
     }
 
     fn isolation(&mut self) {
