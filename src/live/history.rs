@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant, SystemTime};
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 
@@ -13,13 +14,14 @@ use crate::live::check::{LastBatch, hash};
 use crate::live::failures::Failure;
 use crate::live::offsets::Patience;
 use crate::live::partition::ClusterPartition;
+use crate::live::runs::Stored;
 use crate::live::shared::Shared;
 use crate::live::validation::{Claim, Evidence};
 use crate::log::LogError;
 use crate::log::source::on_demand::{LogHistory, SeenBatch};
 use crate::log::source::{PartitionInfo, SegmentId};
 use crate::net::retry::Pauses;
-use crate::units::Timestamp;
+use crate::units::{Offset, Timestamp};
 
 impl LogHistory for Arc<Shared> {
     fn lasting_id(&self, info: &PartitionInfo) -> Option<SegmentId> {
@@ -53,6 +55,33 @@ impl LogHistory for Arc<Shared> {
         let term = self.partition(info).state.lock().bounds.map(|bounds| bounds.term);
         term.map(|term| (term.leader, term.epoch)).hash(&mut hasher);
         hasher.finish()
+    }
+
+    fn evict_older(
+        &self,
+        info: &PartitionInfo,
+        offset: Offset,
+        time: SystemTime,
+        is_too_old: &dyn Fn(Duration) -> bool,
+    ) -> Range<Offset> {
+        let partition = self.partition(info);
+        let state = partition.state.lock();
+        let later = state.runs.holding(offset).map_or_else(SystemTime::now, |run| run.fetched);
+        let mut older = Vec::from_iter(
+            state.runs.iter().filter(|run| run.extent().next <= offset && run.fetched < time).cloned(),
+        );
+        // The caller may ask the cluster.
+        drop(state);
+        older.retain(|run| later.duration_since(run.fetched).is_ok_and(is_too_old));
+        for run in &older {
+            run.discard();
+            *run.stored.lock() = Stored::Nowhere;
+        }
+        older
+            .first()
+            .zip(older.last())
+            .map(|(first, last)| first.from..last.extent().next)
+            .unwrap_or_default()
     }
 }
 

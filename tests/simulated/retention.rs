@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read};
 use std::process::Stdio;
+use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::common::model::Numbers;
+use crate::common::mounted::wait_until;
 use crate::common::process::Run;
 use crate::common::script::{bash, sh};
 use crate::common::shown::{ShownRecord, text};
@@ -306,6 +308,35 @@ fn the_file_of_a_table_lacks_no_key_that_is_updated_and_compacted_during_its_sca
             assert!([table(&all[..RECORDS as usize]), table(all)].contains(rows), "seed {seed}: {rows:?}");
         }
     }
+}
+
+#[test]
+fn a_table_shows_no_cached_value_whose_tombstone_the_cleaner_has_removed() {
+    let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let append = |offset: i64, key: &str| {
+        cluster.with(|state| state.logs[0].append(vec![record(0, offset, 0).with_key(key)]));
+    };
+    cluster.with(|state| state.configs = vec![("delete.retention.ms", "100".to_owned())]);
+    append(0, "deleted");
+    append(1, "kept");
+    let script = format!("topicfs cat -o cache_dir=$PWD/cache {} t/table", cluster.spec());
+    let other_directory = tempfile::tempdir().unwrap();
+    let fs = super::open(&cluster, other_directory.path());
+    assert_eq!(bash(directory.path(), &script).1, "0 0 \n0 1 \n");
+    assert_eq!(text(&fs, "t/0/log"), "0 0 \n0 1 \n");
+    // The tombstone had the offset 2.
+    append(3, "new");
+    cluster.with(|state| state.logs[0].compact(|record| record.offset == 0));
+    // The cleaner's two passes take at least a second.
+    std::thread::sleep(Duration::from_millis(1100));
+    let (status, output, said) = bash(directory.path(), &script);
+    assert_eq!((status, &*output), (1, "0 1 \n0 3 \n"), "{said}");
+    assert_eq!(bash(directory.path(), &script), (0, output, String::new()));
+    wait_until("the new record is shown", || text(&fs, "t/0/offsets/latest") == "4\n");
+    // The file that finds the change fails, like each file of a log that is compacted while it is open.
+    let error = fs.read_whole(&fs.resolve("t/table").unwrap(), |_| Ok(())).unwrap_err();
+    assert!(format!("{error:?}").contains("Stale"), "{error:?}");
+    assert_eq!(text(&fs, "t/table"), "0 1 \n0 3 \n");
 }
 
 /// So many offsets make each partition a wave of its own.

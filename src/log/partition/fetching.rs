@@ -129,7 +129,7 @@ impl Partition {
         self.unlisted_runs().inspect(|runs| runs.list_all(&self.info, lasting));
     }
 
-    pub(in crate::log) fn history(&self) -> Option<&dyn LogHistory> {
+    pub(crate) fn history(&self) -> Option<&dyn LogHistory> {
         self.on_demand().and_then(|_| self.shared.source.services().history)
     }
 

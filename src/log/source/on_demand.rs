@@ -6,6 +6,7 @@
 use std::cell::Cell;
 use std::fmt::Debug;
 use std::ops::Range;
+use std::time::{Duration, SystemTime};
 
 use crate::format::batch::Batch;
 use crate::log::LogError;
@@ -105,6 +106,16 @@ pub(crate) trait LogHistory: Debug + Sync {
 
     /// Returns a number that changes with each election of the partition's leader. The partition's offsets must be known.
     fn term(&self, partition: &PartitionInfo) -> u64;
+
+    /// Evicts records below `offset` that were fetched before `time`, and returns their offsets. `is_too_old` chooses among them: it gets
+    /// the time from their fetch to that of `offset`. The next reader fetches them again, and finds out whether they have changed.
+    fn evict_older(
+        &self,
+        partition: &PartitionInfo,
+        offset: Offset,
+        time: SystemTime,
+        is_too_old: &dyn Fn(Duration) -> bool,
+    ) -> Range<Offset>;
 }
 
 /// Identifies a batch that was read.

@@ -5,12 +5,13 @@
 
 mod passes;
 mod scan;
+mod tombstones;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use roaring::RoaringTreemap;
@@ -31,11 +32,6 @@ use scan::{Findings, Retention, Scan};
 
 /// A start wouldn't shorten the scan of a table.
 pub(crate) const ADVICE: &str = "To read less, name a partition, as in TOPIC/0/table.jsonl";
-
-/// The cleaner needs two passes to remove a tombstone. A scan that is shorter than this is not worth a request.
-const SHORT_SCAN: Duration = Duration::from_secs(1);
-/// The default of `log.cleaner.backoff.ms`, the pause between two passes. It stands in for a `delete.retention.ms` that is unknown.
-const CLEANER_PAUSE: Duration = Duration::from_secs(15);
 
 /// The rows whose key is also in another partition, by lane.
 type Spread = BTreeMap<usize, RoaringTreemap>;
@@ -59,6 +55,8 @@ struct Table {
     scanned: Vec<OnceLock<Scanned>>,
     /// Locked during a scan.
     earlier: Mutex<Earlier>,
+    /// The topic's `delete.retention.ms`, once it was requested.
+    tombstone_time: OnceLock<Option<Duration>>,
 }
 
 /// The result of a scan for one partition.
@@ -77,6 +75,7 @@ struct Earlier {
     findings: Vec<Findings>,
     /// The latest update of each key. A table that is scanned at once needs none.
     keys: Option<Updates>,
+    begun: Option<SystemTime>,
 }
 
 impl PartialEq for Rows {
@@ -96,7 +95,15 @@ impl Rows {
     ) -> impl Iterator<Item = Self> {
         let scanned = ranges.iter().map(|_| OnceLock::new()).collect();
         let seed = fastrand::u64(..);
-        let table = Arc::new(Table { ranges, isolation, time, seed, scanned, earlier: Mutex::default() });
+        let table = Arc::new(Table {
+            ranges,
+            isolation,
+            time,
+            seed,
+            scanned,
+            earlier: Mutex::default(),
+            tombstone_time: OnceLock::new(),
+        });
         (0..table.ranges.len()).map(move |lane| Self { table: table.clone(), lane })
     }
 
@@ -192,13 +199,15 @@ impl Table {
         let mut earlier = self.earlier.lock();
         let lanes = self.scanned.partition_point(|scanned| scanned.get().is_some())..end;
         let Some((first, _)) = self.ranges.get(lanes.clone()).and_then(<[_]>::first) else { return Ok(()) };
-        let Earlier { mut findings, mut keys } = std::mem::take(&mut *earlier);
+        let Earlier { mut findings, mut keys, begun } = std::mem::take(&mut *earlier);
+        let begun = begun.unwrap_or_else(SystemTime::now);
         let new_updates = || Updates::new(first.shared.key_space.clone());
         if end < self.ranges.len() {
             keys.get_or_insert_with(new_updates);
         }
         let updates = Mutex::new(new_updates());
-        let scan = Scan { updates, retention, seed: self.seed, isolation: self.isolation, time: self.time };
+        let scan =
+            Scan { updates, retention, seed: self.seed, isolation: self.isolation, time: self.time, begun };
         let mut scanned = self.read_logs(&scan, lanes.clone(), &mut findings)?;
         let mut spread = Spread::new();
         let collected = scan.updates.into_inner().for_each_latest(|update, is_elsewhere| {
@@ -214,16 +223,14 @@ impl Table {
         });
         collected.map_err(|error| index_error(&first.partition, error))?;
         if end < self.ranges.len() {
-            *earlier = Earlier { findings, keys };
+            *earlier = Earlier { findings, keys, begun: Some(begun) };
         } else {
             let spread =
                 keys.map_or(Ok(spread), spread_of).map_err(|error| index_error(&first.partition, error))?;
             report_key_versions(first, &findings)?;
             self.report(&findings, &spread)?;
             let all = self.scanned.iter().filter_map(OnceLock::get).chain(&scanned);
-            all.filter_map(|own| own.time_if_compacted)
-                .max()
-                .inspect(|time| warn_of_tombstones(first, *time));
+            all.filter_map(|own| own.time_if_compacted).max().inspect(|time| self.warn_of_tombstones(*time));
         }
         for (slot, own) in self.scanned[lanes].iter().zip(scanned) {
             slot.get_or_init(|| own);
@@ -287,27 +294,6 @@ fn report_key_versions(view: &PartitionView, findings: &[Findings]) -> Result<()
         "the topic's keys name the schemas {one} and {other}; as in Kafka, keys with different bytes differ, so the table may have a key twice, or a deleted one. If the keys are numbers, add -o key=long"
     );
     obey(view, Cause::Unexplained, text)
-}
-
-/// Warns if the cleaner may have removed a tombstone before the scan reached it, but after it read the value.
-fn warn_of_tombstones(view: &PartitionView, scan_time: Duration) {
-    if scan_time < SHORT_SCAN {
-        return;
-    }
-    let limit = match view.partition.reported_config("delete.retention.ms").and_then(|ms| ms.parse().ok()) {
-        Some(ms) if scan_time > Duration::from_millis(ms) => {
-            format!("longer than delete.retention.ms={ms}, so")
-        }
-        None if scan_time > CLEANER_PAUSE => {
-            format!("{} s. If delete.retention.ms is lower, which topicfs may not read,", scan_time.as_secs())
-        }
-        _ => return,
-    };
-    let text =
-        format!("reading has taken {limit} the table may have keys whose tombstones compaction has removed");
-    let gap = Gap::at(view.partition.name.topic.as_ref(), Cause::Unexplained, text);
-    view.problems.keep(&gap.problem);
-    tracing::warn!("{gap}");
 }
 
 /// A mount also lists the gap in `problems`.

@@ -35,9 +35,9 @@ impl Table {
             self.catch_up(scan, &lanes, findings)?;
         }
         let scanned = lanes.zip(continuities).map(|(lane, continuity)| {
-            let Findings { offsets, is_compacted, .. } = &findings[lane];
+            let Findings { offsets, last_removed, .. } = &findings[lane];
             let may_be_cached = partition(lane).makes_segments();
-            let time_if_compacted = (*is_compacted && may_be_cached).then(|| begun.elapsed());
+            let time_if_compacted = (last_removed.is_some() && may_be_cached).then(|| begun.elapsed());
             Scanned { rows: RoaringTreemap::new(), offsets: offsets.clone(), continuity, time_if_compacted }
         });
         Ok(scanned.collect())
@@ -58,7 +58,10 @@ impl Table {
         let mut findings = Vec::new();
         crew.each(
             ranges,
-            |(lane, offsets)| scan.partition(*lane as u32, &self.ranges[*lane].0, offsets),
+            |(lane, offsets)| {
+                let found = scan.partition(*lane as u32, &self.ranges[*lane].0, offsets)?;
+                self.renew_cached(scan, *lane, &found).map(|()| found)
+            },
             |found| found.map(|found| findings.push(found)),
         )?;
         Ok(findings)

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use parking_lot::Mutex;
 
@@ -25,6 +26,8 @@ pub(super) struct Scan {
     pub(super) seed: u64,
     pub(super) isolation: Isolation,
     pub(super) time: Option<Timestamp>,
+    /// When the table's first partition had its turn.
+    pub(super) begun: SystemTime,
 }
 
 /// Whether a scan fails or goes on when the log start offset moves past its position.
@@ -40,7 +43,8 @@ pub(super) enum Retention {
 pub(super) struct Findings {
     /// The scan has missed no record of these offsets. It may have missed the tombstones of earlier ones.
     pub(super) offsets: Range<Offset>,
-    pub(super) is_compacted: bool,
+    /// The last offset whose record compaction has removed.
+    pub(super) last_removed: Option<Offset>,
     /// Whether records are gone for which the log may have newer ones after the offsets.
     pub(super) needs_later_end: bool,
     pub(super) keyless: u64,
@@ -109,10 +113,9 @@ impl Scan {
         cursor: &mut Cursor,
         history: &mut History,
     ) -> Result<Stop, ViewError> {
-        if self.retention == Retention::Fatal {
-            return Err(error);
-        }
-        let deleted = cursor.recover(&error).ok_or(error)?;
+        let is_bearable =
+            |deleted: &Range<Offset>| deleted.is_empty() || self.retention == Retention::Skipped;
+        let deleted = cursor.recover(&error).filter(is_bearable).ok_or(error)?;
         if !deleted.is_empty() {
             history.deleted_end = Some(deleted.end);
             history.next = deleted.end.0;
@@ -122,11 +125,11 @@ impl Scan {
 
     fn conclude(&self, history: History, view: &PartitionView, requested: &Range<Offset>) -> Findings {
         let start = history.deleted_end.unwrap_or(requested.start);
-        let is_compacted = history.removed_end.is_some();
+        let last_removed = history.removed_end.map(|end| Offset(end - 1));
         Findings {
             offsets: start..requested.end,
-            is_compacted,
-            needs_later_end: is_compacted || history.deleted_end.is_some(),
+            last_removed,
+            needs_later_end: last_removed.is_some() || history.deleted_end.is_some(),
             keyless: history.keyless,
             doubt: self.time.and_then(|_| history.doubt(view, start)),
             key_versions: history.key_versions,
@@ -165,7 +168,7 @@ impl Findings {
             self.offsets.start = later.offsets.start;
         }
         self.offsets.end = later.offsets.end;
-        self.is_compacted |= later.is_compacted;
+        self.last_removed = later.last_removed.or(self.last_removed);
         self.needs_later_end = later.needs_later_end;
         self.keyless += later.keyless;
         self.key_versions.extend(&later.key_versions);
