@@ -265,7 +265,7 @@ fn the_history_of_a_key_in_several_partitions_downloads_little() {
 fn a_frequent_key_takes_no_request_for_each_of_its_batches() {
     let cluster = SimulatedCluster::start(1, 0);
     let keyed = |offset| vec![record(0, offset, 100).with_key(format!("k{}", offset % 2))];
-    let count = scaled(10_000);
+    let count = scaled(10_000).max(2000);
     cluster.with(|state| (0..2 * count as i64).for_each(|offset| state.logs[0].append(keyed(offset))));
     let directory = tempfile::tempdir().unwrap();
     for words in [SEARCHES[0], SEARCHES[0], SEARCHES[1]] {

@@ -94,16 +94,14 @@ fn a_second_scan_for_a_decoded_key_says_that_a_mount_keeps_an_index() {
     let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
     let schemas = append_avro(&cluster, directory.path(), 0..100);
     assert_eq!(search(&cluster, directory.path(), &format!("{} -o {schemas}", SEARCHES[0]), "7").0, 0);
-    append_avro(&cluster, directory.path(), 100..1000);
+    append_avro(&cluster, directory.path(), 100..4000);
     let Some(mounted) = Mounted::with(cluster.spec(), &format!("{schemas},unpack_limit=2M")) else { return };
-    for (key, share) in [(77, 1), (88, 100)] {
+    // The first look-up builds two indexes.
+    for (key, most_bytes) in [(77, 3 * size(&cluster)), (88, size(&cluster) / 100)] {
         cluster.take_traffic();
         let value = std::fs::read_to_string(mounted.path(&format!("t/by-key/{key}"))).unwrap();
         let traffic = cluster.take_traffic();
-        assert!(
-            value.starts_with(&format!("0 {key} ")) && traffic.batch_bytes * share < 3 * size(&cluster),
-            "{traffic:?}"
-        );
+        assert!(value.starts_with(&format!("0 {key} ")) && traffic.batch_bytes < most_bytes, "{traffic:?}");
     }
     // The size of a scan is estimated from its offsets and its first answers.
     cluster.with(|state| state.fetch_max_bytes = 256 << 10);

@@ -78,7 +78,7 @@ impl KeySpace {
         if self.refuse(partition) {
             tracing::warn!(
                 "{}: the index of keys doesn't fit into the cache of {}, so the next search for a key reads the rest of the topic again. \
-                 Raise -o cache_limit, and keep twice that much disk space free. The index takes {ENTRY_LEN} bytes for each key in each batch",
+                 Raise -o cache_limit. The cache also takes at most half of the free disk space. The index takes {ENTRY_LEN} bytes for each key in each batch",
                 partition.name.topic,
                 HumanBytes(capacity)
             );

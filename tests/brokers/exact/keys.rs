@@ -33,7 +33,8 @@ impl<'a> Searched<'a> {
                 let script = format!("topicfs cat -o {options} {} {words}", cluster.source());
                 let (status, output, said) = bash(scratch.path(), &script);
                 assert_eq!(output, expected, "{script}: {said}");
-                assert!(status == 0 || expected.is_empty(), "{script}: {said}");
+                let is_missing_file = expected.is_empty() && words.contains("by-key");
+                assert_eq!(status != 0, is_missing_file, "{script}: {said}");
                 delete_cache(&scratch.path().join("cache/clusters"));
             }
         }

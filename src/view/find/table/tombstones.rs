@@ -16,7 +16,7 @@ const SHORT_TIME: Duration = Duration::from_secs(1);
 const CLEANER_PAUSE: Duration = Duration::from_secs(15);
 
 impl Table {
-    /// Fetches the records again that were cached before the scan, and long before it met compaction after them.
+    /// Fetches cached records again if their tombstones may be among the later records that compaction has removed.
     pub(super) fn renew_cached(&self, scan: &Scan, lane: usize, found: &Findings) -> Result<(), ViewError> {
         let view = &self.ranges[lane].0;
         let Some((removed, source)) = found.last_removed.zip(view.partition.history()) else { return Ok(()) };
@@ -42,7 +42,7 @@ impl Table {
                 format!("reading has taken longer than delete.retention.ms={}, so {risk}", time.as_millis())
             }
             None => format!(
-                "reading has taken {} s. If delete.retention.ms is lower, {risk}. With the ACL DESCRIBE_CONFIGS, topicfs checks that",
+                "reading has taken {} s. If delete.retention.ms is lower, {risk}. topicfs needs the ACL DESCRIBE_CONFIGS to read that configuration",
                 scan_time.as_secs()
             ),
         };
