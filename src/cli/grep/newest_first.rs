@@ -9,7 +9,9 @@ use std::io;
 use std::ops::Range;
 
 use super::printer::Printer;
+use super::request::Request;
 use super::session::Session;
+use crate::reader::key_order::KeyOrder;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::rounds::{self, Receiver};
 use crate::units::{Offset, Timestamp};
@@ -50,6 +52,7 @@ struct Window {
 struct Windows<'a, 'b> {
     session: &'a mut Session<'b>,
     all: &'a mut [Backward],
+    key_order: &'a mut KeyOrder,
 }
 
 /// Runs until the printer is full, or all partitions are read.
@@ -58,6 +61,8 @@ pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> io::Result<(
     let first_offsets = i64::try_from(FIRST_OFFSETS / count).unwrap_or(0).max(MIN_OFFSETS);
     let mut all: Vec<_> = pieces.into_iter().map(|piece| Backward::new(piece, first_offsets)).collect();
     let mut newest = None;
+    let Request { args, search, .. } = session.request;
+    let mut key_order = KeyOrder::new(if args.quiet { u64::MAX } else { search.enough_hits });
     loop {
         let waiting_time = print_newest(session, &mut all)?;
         for one in all.iter().filter(|one| one.entries.is_empty()) {
@@ -74,7 +79,12 @@ pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> io::Result<(
             return Ok(());
         }
         let Session { fs, request, .. } = *session;
-        rounds::read(fs, &request.search, windows, &mut Windows { session, all: &mut all })?;
+        rounds::read(
+            fs,
+            &request.search,
+            windows,
+            &mut Windows { session, all: &mut all, key_order: &mut key_order },
+        )?;
     }
 }
 
@@ -86,6 +96,7 @@ impl Receiver<Findings> for Windows<'_, '_> {
         let index = self.all.partition_point(|one| one.lane < piece.lane);
         let most_bytes = WINDOWS_BYTES / self.all.len();
         self.all[index].take(&mut self.session.printer, piece, &turn.output, most_bytes);
+        self.key_order.add(0, piece, turn.output.hits);
         self.session.note(piece, &turn);
         Ok(())
     }

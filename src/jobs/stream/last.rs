@@ -80,6 +80,8 @@ pub(super) fn narrow(
         read_bytes: 0,
     };
     let shortfall = search.run(fs, plans, reach);
+    // The records are chosen now, and must not count again when they are printed.
+    search.verdict.key_order = None;
     for plan in plans.iter_mut().flatten() {
         plan.offsets.start = plan.offsets.start.max(plan.offsets.end);
     }
@@ -162,7 +164,7 @@ impl Receiver<Rendered> for Search<'_, '_> {
 
     fn take(&mut self, piece: &Piece, turn: Turn<Rendered>) -> Result<(), Infallible> {
         let lane = &self.work.lanes.read()[piece.lane];
-        self.verdict.add_turn(piece, &lane.records.filter, &turn);
+        self.verdict.add_turn(piece, lane, &turn);
         self.read_bytes += turn.read_bytes;
         let window = &mut self.windows[piece.lane];
         let found = self.found.entry(lane.file).or_default();

@@ -415,7 +415,7 @@ impl Receiver<Rendered> for Session<'_> {
 
     fn take(&mut self, piece: &Piece, turn: Turn<Rendered>) -> anyhow::Result<()> {
         let lane = self.work.lanes.read()[piece.lane].clone();
-        let is_judged = self.verdict.add_turn(piece, &lane.records.filter, &turn);
+        let is_judged = self.verdict.add_turn(piece, &lane, &turn);
         // The columns of a table are judged with each turn.
         let is_text = self.request.types.is_none();
         if let Some(bookmark) = &mut self.bookmark

@@ -1,13 +1,15 @@
 //! Finds the faults of each turn of a stream.
 
+use super::lanes::Lane;
 use super::rendering::Rendered;
-use super::request::Request;
+use super::request::{Request, Start};
 use super::tables::Tables;
 use crate::decode::Part;
 use crate::jobs::faults::Faults;
 use crate::jobs::observer::path_of;
 use crate::jobs::splits::Watch;
 use crate::log::LogError;
+use crate::reader::key_order::KeyOrder;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::Plan;
 use crate::view::columns::Types;
@@ -18,6 +20,7 @@ use crate::view::records::partition_view::PartitionView;
 
 pub(super) struct Verdict<'a> {
     pub(super) faults: Faults<'a>,
+    pub(super) key_order: Option<KeyOrder>,
     tables: Tables,
     condition: &'a Condition,
     /// The parts that are wrong without their schemas.
@@ -31,7 +34,19 @@ impl<'a> Verdict<'a> {
         let typed = types.map(Types::decoded_parts).unwrap_or_default();
         let is_decoded = |part: &Part| typed.contains(part) || condition.parts().contains(part);
         let decoded = Part::BOTH.into_iter().filter(is_decoded).collect();
-        Self { faults, tables: Tables::default(), condition, decoded, split: split.map(Watch::new) }
+        let count = match request.start {
+            Start::After(0) => request.limit,
+            Start::After(count) | Start::Last(count) | Start::LastNearby(count) => count,
+        };
+        let key_order = (!request.only_counts).then(|| KeyOrder::new(count));
+        Self {
+            faults,
+            key_order,
+            tables: Tables::default(),
+            condition,
+            decoded,
+            split: split.map(Watch::new),
+        }
     }
 
     pub(super) fn add_plan(&mut self, plan: &Plan, filter: &Filter) -> Result<(), LogError> {
@@ -44,12 +59,15 @@ impl<'a> Verdict<'a> {
     }
 
     /// Returns whether this partition has had all schemas that it needs.
-    pub(super) fn add_turn(&mut self, piece: &Piece, filter: &Filter, turn: &Turn<Rendered>) -> bool {
+    pub(super) fn add_turn(&mut self, piece: &Piece, lane: &Lane, turn: &Turn<Rendered>) -> bool {
+        if let Some(key_order) = &mut self.key_order {
+            key_order.add(lane.file, piece, turn.output.hits.len() as u64);
+        }
         let view = piece.snapshot.view();
         let (passed, fatal) = turn
             .gaps
             .split_at(turn.gaps.len().saturating_sub(usize::from(piece.progress == Progress::Failed)));
-        if let Filter::Table(rows) = filter {
+        if let Some(rows) = lane.rows() {
             self.tables.add_turn(piece, rows, turn, &mut self.faults);
             let others = passed.iter().filter(|gap| gap.deleted_offsets().is_none());
             self.faults.add_gaps(view, &Vec::from_iter(others.cloned()));
