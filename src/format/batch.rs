@@ -349,6 +349,25 @@ impl<'a> Batch<'a> {
         first.into_iter().chain(bad).min()
     }
 
+    /// Returns the last offset that has no record, in the batch or between `expected` and the batch. A header doesn't tell which of its
+    /// offsets that is, so the batch's last offset stands in. A compressed message set is decompressed.
+    pub(crate) fn last_missing(
+        &self,
+        expected: Offset,
+        decoder: &mut Decoder,
+        limits: &Limits,
+    ) -> Option<Offset> {
+        let Header { base_offset, record_count, last_offset, .. } = self.header;
+        let (first, count) = base_offset.zip(record_count.map(i64::from)).or_else(|| {
+            let mut records = self.readable_records(decoder, limits).ok()?.map_while(Result::ok);
+            Some((records.next()?.offset, i64::try_from(records.count()).ok()?.checked_add(1)?))
+        })?;
+        if first.plus(count) <= last_offset {
+            return Some(last_offset);
+        }
+        (first > expected).then(|| first.plus(-1))
+    }
+
     /// An estimate of the decoder memory that [`Self::records`] takes at most, made without decompressing; 0
     /// without a codec.
     pub fn max_decoded_len(&self, limits: &Limits) -> usize {

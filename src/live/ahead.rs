@@ -30,7 +30,7 @@ const FIRST_BYTES: u64 = 1088 << 10;
 /// The largest size of a fetch. One partition gets this many bytes in each round trip.
 const MAX_FETCH_BYTES: u64 = 8 << 20;
 /// The smallest size of a fetch. It has room for two batches of Java's producer.
-const MIN_FETCH_BYTES: u64 = 32 << 10;
+pub(super) const MIN_FETCH_BYTES: u64 = 32 << 10;
 /// The limit for the bytes that were fetched for one file, but not read yet.
 const MAX_AHEAD_BYTES: u64 = 192 << 20;
 /// The bytes that may be fetched ahead, beyond as many as were read.

@@ -61,6 +61,8 @@ pub(super) struct Checked {
     pub(super) offsets: Range<Offset>,
     pub(super) last: Option<LastBatch>,
     pub(super) largest_batch: usize,
+    /// The last of the offsets that has no record, see [`Batch::last_missing`].
+    pub(super) last_missing: Option<Offset>,
     /// The doubt about the bytes that follow.
     pub(super) doubt: Option<Doubt>,
     /// The first offset of a batch that overlaps another run, which must be outdated then.
@@ -113,6 +115,7 @@ pub(super) fn hash(key: u64, bytes: &[u8]) -> u64 {
 /// Returns the part of `records` that can be kept.
 pub(super) fn check(records: &[u8], expected: &Expected) -> Checked {
     let mut checked = Checked::nothing(expected);
+    let mut decoder = Decoder::default();
     for entry in entries(records) {
         let end = checked.bytes.end + entry.len();
         let sound = read(entry, expected);
@@ -134,10 +137,19 @@ pub(super) fn check(records: &[u8], expected: &Expected) -> Checked {
             (Some(Oddity::Overlapping(first)), _) => return Checked { conflict: Some(first), ..checked },
             (Some(Oddity::Damaged), _) | (_, None) => checked.add_damage(entry, expected),
             (_, Some((first, _))) if first >= expected.ceiling => {
+                checked.last_missing = (checked.offsets.end < expected.ceiling)
+                    .then(|| expected.ceiling.plus(-1))
+                    .or(checked.last_missing);
                 checked.offsets.end = expected.ceiling;
                 return checked;
             }
-            (_, Some((first, batch))) => checked.add(first, batch, expected),
+            (_, Some((first, batch))) => {
+                let missing = |batch: Batch<'_>| {
+                    batch.last_missing(checked.offsets.end, &mut decoder, &expected.limits)
+                };
+                checked.last_missing = Batch::peek(entry).ok().and_then(missing).or(checked.last_missing);
+                checked.add(first, batch, expected);
+            }
         }
     }
     let following = records.get(checked.bytes.end..).and_then(|rest| rest.first_chunk().copied());

@@ -27,6 +27,10 @@ impl Failure {
         Self::new(io::ErrorKind::NotFound, "")
     }
 
+    pub(super) fn no_leader() -> Self {
+        Self::new(io::ErrorKind::TimedOut, "a partition has no leader")
+    }
+
     pub(super) fn into_error(self, path: &Path, action: &'static str) -> LogError {
         LogError::io(path, action, self.into())
     }

@@ -3,22 +3,24 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::io;
-use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 
+use roaring::RoaringTreemap;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use crate::client::{FetchOptions, FetchPosition};
 use crate::format::batch::Prefix;
 use crate::live::check::{LastBatch, hash};
+use crate::live::compaction::Sighting;
 use crate::live::failures::Failure;
 use crate::live::offsets::Patience;
 use crate::live::partition::ClusterPartition;
-use crate::live::runs::Stored;
+use crate::live::runs::Replica;
 use crate::live::shared::Shared;
 use crate::live::validation::{Claim, Evidence};
 use crate::log::LogError;
-use crate::log::source::on_demand::{LogHistory, SeenBatch};
+use crate::log::source::on_demand::{KnownCompaction, LogHistory, SeenBatch};
 use crate::log::source::{PartitionInfo, SegmentId};
 use crate::net::retry::Pauses;
 use crate::units::{Offset, Timestamp};
@@ -32,60 +34,94 @@ impl LogHistory for Arc<Shared> {
 
     fn confirm(&self, batches: &[(&PartitionInfo, SeenBatch)]) -> Result<Vec<bool>, LogError> {
         let batches = Vec::from_iter(batches.iter().map(|(info, batch)| (self.partition(info), *batch)));
-        let deadline = Instant::now() + self.cluster.settings().timeout;
-        let mut pauses = Pauses::new();
         let mut verdicts = vec![None; batches.len()];
-        loop {
-            let known = verdicts.iter().flatten().count();
-            let Err(failure) = self.judge_open(&batches, &mut verdicts) else {
-                return Ok(verdicts.into_iter().flatten().collect());
-            };
-            // An answer may have had no room for the batches of all partitions.
-            let has_progressed = verdicts.iter().flatten().count() > known;
-            if failure.kind != io::ErrorKind::TimedOut
-                || !has_progressed && !pauses.sleep_before(deadline, &failure.cause)
-            {
-                return Err(failure.into_error(&self.path, "check the index of keys"));
+        let count_open =
+            |verdicts: &[Option<bool>]| verdicts.iter().filter(|one| one.is_none()).count() as u64;
+        self.repeat_while_open(&mut verdicts, count_open, |verdicts| self.judge_open(&batches, verdicts))
+            .map_err(|failure| failure.into_error(&self.path, "check the index of keys"))?;
+        Ok(verdicts.into_iter().flatten().collect())
+    }
+
+    fn find_replicas(&self, partitions: &[&PartitionInfo]) {
+        if self.cluster.settings().rack.is_none() {
+            return;
+        }
+        let partitions = Vec::from_iter(partitions.iter().map(|info| self.partition(info)));
+        let mut by_broker = BTreeMap::<_, Vec<_>>::new();
+        for partition in &partitions {
+            let state = partition.state.lock();
+            let unread = state.bounds.filter(|bounds| state.sender_in(bounds.term).is_none());
+            drop(state);
+            if let Some((bounds, leader)) = unread.zip(self.cluster.broker_of(&partition.info.name)) {
+                let position =
+                    FetchPosition { target: partition.target(bounds.term), from: bounds.end, max_bytes: 0 };
+                by_broker.entry(leader).or_default().push(position);
             }
         }
-    }
-
-    fn term(&self, info: &PartitionInfo) -> u64 {
-        let mut hasher = SipHasher13::new();
-        let term = self.partition(info).state.lock().bounds.map(|bounds| bounds.term);
-        term.map(|term| (term.leader, term.epoch)).hash(&mut hasher);
-        hasher.finish()
-    }
-
-    fn evict_older(
-        &self,
-        info: &PartitionInfo,
-        offset: Offset,
-        time: SystemTime,
-        is_too_old: &dyn Fn(Duration) -> bool,
-    ) -> Range<Offset> {
-        let partition = self.partition(info);
-        let state = partition.state.lock();
-        let later = state.runs.holding(offset).map_or_else(SystemTime::now, |run| run.fetched);
-        let mut older = Vec::from_iter(
-            state.runs.iter().filter(|run| run.extent().next <= offset && run.fetched < time).cloned(),
-        );
-        // The caller may ask the cluster.
-        drop(state);
-        older.retain(|run| later.duration_since(run.fetched).is_ok_and(is_too_old));
-        for run in &older {
-            run.discard();
-            *run.stored.lock() = Stored::Nowhere;
+        for (leader, positions) in by_broker {
+            // The client keeps the followers that the leader names. After an error the leader counts, which costs only a scan.
+            let _ = self.cluster.fetch_from(leader, &positions, FetchOptions::default(), None);
         }
-        older
-            .first()
-            .zip(older.last())
-            .map(|(first, last)| first.from..last.extent().next)
-            .unwrap_or_default()
+    }
+
+    fn compaction(&self, info: &PartitionInfo) -> KnownCompaction {
+        let partition = self.partition(info);
+        let Some(replica) = self.replica_of(&partition) else { return KnownCompaction::default() };
+        let state = partition.state.lock();
+        let log_end = state.compaction.sighting.map(|_| state.compaction.log_end);
+        let is_mixed = log_end.is_some() && state.runs.iter().any(|run| run.is_compacted_elsewhere(replica));
+        let mut hasher = SipHasher13::new();
+        (replica, is_mixed).hash(&mut hasher);
+        KnownCompaction { origin: hasher.finish(), is_mixed, log_end }
+    }
+
+    fn note_missing(&self, info: &PartitionInfo, last_missing: Offset) {
+        let partition = self.partition(info);
+        if let Some(replica) = self.replica_of(&partition) {
+            let sighting = Sighting { last_missing, time: SystemTime::now(), replica };
+            partition.state.lock().compaction.note(sighting, last_missing);
+        }
+    }
+
+    fn removed_among(
+        &self,
+        logs: &[(&PartitionInfo, &RoaringTreemap)],
+    ) -> Result<Vec<RoaringTreemap>, LogError> {
+        self.find_removed(logs).map_err(|failure| failure.into_error(&self.path, "check for deleted keys"))
     }
 }
 
 impl Shared {
+    /// Repeats `round` until no item is open. An answer may have no room for all partitions, so only a time without progress is an error.
+    pub(super) fn repeat_while_open<T>(
+        &self,
+        items: &mut [T],
+        count_open: impl Fn(&[T]) -> u64,
+        round: impl Fn(&mut [T]) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let silence =
+            || Failure::new(io::ErrorKind::TimedOut, "the broker has records, but doesn't send them");
+        let (mut progressed, mut pauses) = (Instant::now(), Pauses::new());
+        while let open @ 1.. = count_open(items) {
+            let failure = round(items).err().unwrap_or_else(silence);
+            if failure.kind != io::ErrorKind::TimedOut {
+                return Err(failure);
+            }
+            if count_open(items) < open {
+                progressed = Instant::now();
+            } else if !pauses.sleep_before(progressed + self.cluster.settings().timeout, &failure.cause) {
+                return Err(failure);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `None` until the partition's offsets are known.
+    fn replica_of(&self, partition: &ClusterPartition) -> Option<Replica> {
+        let term = partition.state.lock().bounds?.term;
+        Some(partition.replica_in(term, &self.cluster))
+    }
+
     /// Asks for the verdicts that are missing. Fails unless all have arrived.
     fn judge_open(
         self: &Arc<Self>,
@@ -98,8 +134,7 @@ impl Shared {
         {
             // This also finds the new leader after a failed attempt.
             self.look(partition, Patience::Full)?;
-            let no_leader = || Failure::new(io::ErrorKind::TimedOut, "a partition has no leader");
-            let broker = self.cluster.broker_of(&partition.info.name).ok_or_else(no_leader)?;
+            let broker = self.cluster.broker_of(&partition.info.name).ok_or_else(Failure::no_leader)?;
             let (open, claims) = by_broker.entry(broker).or_default();
             open.push(verdict);
             claims.push(claim_of(partition, batch).ok_or_else(Failure::gone)?);

@@ -8,8 +8,9 @@ use bytes::Bytes;
 use crate::client::{BrokerId, FetchPosition, Fetched};
 use crate::live::answers::Need;
 use crate::live::check::{Checked, Doubt, Expected, check};
+use crate::live::compaction::Sighting;
 use crate::live::partition::{Bounds, ClusterPartition, State, Term};
-use crate::live::runs::{Extent, Run, Stored};
+use crate::live::runs::{Extent, Replica, Run, Stored};
 use crate::live::shared::Shared;
 use crate::units::Offset;
 
@@ -70,7 +71,9 @@ impl Position {
             return false;
         }
         let end = until.min(hole.end);
-        state.add(Run::new(self.from, Extent::empty(end), Stored::InMemory(Bytes::new()), SystemTime::now()));
+        let (stored, replica) =
+            (Stored::InMemory(Bytes::new()), Replica::new(self.term.epoch, self.term.leader));
+        state.add(Run::new(self.from, Extent::empty(end), stored, SystemTime::now(), replica));
         state.unanswered.retain(|offsets| offsets.start != self.from);
         state.unanswered.push(self.from..end);
         state.runs.holding(self.from).is_some()
@@ -110,8 +113,15 @@ impl Shared {
             expected.map(|expected| self.check_answer(at, &mut records, &Expected { doubted, ..expected }));
         if let Some(checked) = &checked {
             at.partition.topic.note_batches(checked);
-            at.partition.state.lock().is_irregular |= checked.is_irregular;
-            self.store(at, checked, &records, keep);
+            let (time, replica) = (SystemTime::now(), Replica::new(at.term.epoch, Some(sender.0)));
+            let mut state = at.partition.state.lock();
+            state.is_irregular |= checked.is_irregular;
+            state.sender = Some((at.term, sender.0));
+            if let Some(last_missing) = checked.last_missing {
+                state.compaction.note(Sighting { last_missing, time, replica }, fetched.high_watermark);
+            }
+            drop(state);
+            self.store(at, checked, &records, keep, replica);
         }
         let mut state = at.partition.state.lock();
         if let Some(bounds) = at.bounds_in(&state) {
@@ -135,7 +145,7 @@ impl Shared {
         check(records, expected)
     }
 
-    fn store(&self, at: &Position, checked: &Checked, records: &Bytes, keep: Keep) {
+    fn store(&self, at: &Position, checked: &Checked, records: &Bytes, keep: Keep, replica: Replica) {
         if checked.offsets.is_empty() || (keep == Keep::Growing && self.grow_last_run(at, checked, records)) {
             return;
         }
@@ -143,7 +153,13 @@ impl Shared {
             (bytes, Keep::Growing) => self.cache.set_aside(&bytes, GROWN_BYTES).into(),
             (bytes, Keep::Apart) => Stored::InMemory(bytes),
         };
-        at.add(Run::new(checked.offsets.start, Extent::new(checked, records), stored, SystemTime::now()));
+        at.add(Run::new(
+            checked.offsets.start,
+            Extent::new(checked, records),
+            stored,
+            SystemTime::now(),
+            replica,
+        ));
     }
 
     /// Appends batches to the last run, if the log ended with it, so that readers take it for the active segment.
@@ -161,7 +177,7 @@ impl Shared {
     }
 
     /// Takes the offsets of an answer, so that a sequential reader needn't wait for `ListOffsets`.
-    fn take_offsets(
+    pub(super) fn take_offsets(
         &self,
         partition: &ClusterPartition,
         state: &mut State,

@@ -19,6 +19,7 @@
 //! | `offsets` | requests for offsets, and which partitions share one |
 //! | `validation` | notices that a new leader lacks records that were fetched |
 //! | `history` | validates the batches that an earlier process has read, in the same way |
+//! | `compaction`, `removed` | the runs that may have a value whose tombstone is gone; asks the brokers about their records |
 //! | `recut` | tells the same records in other batches from a truncation |
 //! | `ahead` | fetches what a reader needs now and next: in its partition, and in the following ones |
 //! | `fetcher`, `intake` | requests for records; makes a run of an answer |
@@ -33,6 +34,7 @@ mod address;
 mod ahead;
 mod answers;
 mod check;
+mod compaction;
 mod failures;
 mod fetcher;
 mod files;
@@ -49,6 +51,7 @@ mod partition;
 mod queues;
 mod readers;
 mod recut;
+mod removed;
 mod runs;
 mod saved;
 mod shared;

@@ -12,9 +12,10 @@ use crate::client::{BrokerId, Cluster, EpochEnd, Metadata, Target};
 use crate::format::names::{FileType, SegmentFile};
 use crate::format::uuid::Uuid;
 use crate::live::answers::{Age, Answers, Need, Question, Questions};
+use crate::live::compaction::Compaction;
 use crate::live::failures::Failure;
 use crate::live::readers::Readers;
-use crate::live::runs::{Run, Runs};
+use crate::live::runs::{Replica, Run, Runs};
 use crate::live::topics::{ClusterTopic, is_older_than_a_cleaning};
 use crate::live::wants::{Want, Wants};
 use crate::log::source::{Cost, PartitionInfo, SegmentId, SegmentInfo, TimeAnswer};
@@ -63,6 +64,9 @@ pub(super) struct State {
     pub(super) is_irregular: bool,
     /// The ends of epochs, by the epoch of the leader that was asked and the epoch in question.
     pub(super) epoch_ends: HashMap<(Option<LeaderEpoch>, LeaderEpoch), EpochEnd>,
+    pub(super) compaction: Compaction,
+    /// The broker that has sent the last records. With `client.rack`, that may be a follower.
+    pub(super) sender: Option<(Term, BrokerId)>,
     pub(super) answers: Answers,
     pub(super) questions: Questions,
     pub(super) wants: Wants,
@@ -151,6 +155,12 @@ impl ClusterPartition {
         Target { partition: &self.info.name, epoch: term.epoch.filter(|_| !self.topic.is_one_replica) }
     }
 
+    /// Returns the replica that has sent the last records of this term, or else the one that will be asked for them.
+    pub(super) fn replica_in(&self, term: Term, cluster: &Cluster) -> Replica {
+        let sender = self.state.lock().sender_in(term);
+        Replica::new(term.epoch, sender.or_else(|| cluster.broker_to_fetch(&self.info.name)))
+    }
+
     /// Whether records may have been replaced since the last answer. They have to be validated before anything is added.
     pub(super) fn needs_validation(&self, state: &State, term: Term) -> bool {
         state.bounds.is_some_and(|bounds| {
@@ -159,17 +169,20 @@ impl ClusterPartition {
         })
     }
 
-    /// Drops the runs that may have been compacted, and those with damage: the network or the broker may have been repaired.
+    /// Drops the runs that may have been compacted, or were compacted by another replica. Also drops those with damage: the network or
+    /// the broker may have been repaired.
     ///
     /// The runs with the numbers in `lost` go too. Returns whether a run was dropped.
     pub(super) fn forget_outdated(&self, cluster: &Cluster, lost: &HashSet<i64>) -> bool {
         let oldest = self.state.lock().runs.iter().map(|run| run.fetched).min();
         let may_be_compacted = oldest.is_some_and(|oldest| self.topic.may_have_compacted(cluster, oldest));
+        let replica = self.term_in(&cluster.last_metadata()).map(|term| self.replica_in(term, cluster));
         let is_outdated = |run: &Run| {
             let is_old_damage =
                 run.extent().is_damaged && !run.fetched.elapsed().is_ok_and(|age| age < DAMAGE_TIME);
             is_old_damage
                 || lost.contains(&run.number)
+                || replica.is_some_and(|replica| run.is_compacted_elsewhere(replica))
                 || (may_be_compacted && is_older_than_a_cleaning(run.fetched))
         };
         let mut state = self.state.lock();
@@ -222,6 +235,10 @@ impl State {
     /// Returns the offsets that can be read, as far as they are known.
     pub(super) fn offsets(&self) -> Range<Offset> {
         self.bounds.map(|bounds| bounds.start..bounds.end).unwrap_or_default()
+    }
+
+    pub(super) fn sender_in(&self, term: Term) -> Option<BrokerId> {
+        self.sender.filter(|(own, _)| *own == term).map(|(_, broker)| broker)
     }
 
     /// Returns the known answer to a question. For [`Question::Bounds`] and [`Question::Stable`], it has the end.
@@ -289,6 +306,7 @@ impl State {
             (bounds.start, bounds.end) = (bounds.start.min(offset), bounds.end.min(offset));
         }
         self.truncations.push(offset);
+        self.compaction.truncate(offset);
         self.unanswered.retain(|offsets| offsets.start < offset);
         self.answers = Answers::default();
         // The offsets are requested again before anything is fetched or shown.

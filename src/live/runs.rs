@@ -12,12 +12,13 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::client::BrokerId;
 use crate::format::batch::Header;
 use crate::live::check::{Checked, LastBatch, entries, fingerprint};
 use crate::log::source::on_demand::Lasting;
 use crate::storage::cache::{DiskCache, Entry};
 use crate::threads::allowance;
-use crate::units::{Offset, Position};
+use crate::units::{LeaderEpoch, Offset, Position};
 
 /// The guess for the bytes of one offset, until a batch of the partition was seen.
 const USUAL_OFFSET_BYTES: u64 = 1024;
@@ -33,6 +34,7 @@ pub(super) struct Run {
     pub(super) number: i64,
     pub(super) from: Offset,
     pub(super) fetched: SystemTime,
+    pub(super) replica: Replica,
     pub(super) extent: Mutex<Extent>,
     pub(super) stored: Mutex<Stored>,
     /// Locked while the batches are fetched again after an eviction.
@@ -42,6 +44,10 @@ pub(super) struct Run {
     /// The last offset and the position of some batches. The first reader that begins within the run makes them.
     marks: OnceLock<Vec<(Offset, Position)>>,
 }
+
+/// Identifies a broker's copy of a log in one leader epoch. After an election, the same broker may have a new copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Replica(pub(super) u64);
 
 /// Where the batches of a run are.
 #[derive(Debug, Clone)]
@@ -64,12 +70,21 @@ pub(super) struct Extent {
     pub(super) fingerprint: u64,
     /// Whether the broker's own copy of a batch is damaged.
     pub(super) is_damaged: bool,
+    /// The last offset that has no record.
+    pub(super) last_missing: Option<Offset>,
 }
 
 impl From<io::Result<Entry>> for Stored {
     fn from(written: io::Result<Entry>) -> Self {
         // A reader fetches the batches again, and gets the error if it stays.
         written.map_or(Self::Nowhere, |entry| Self::Cached(Arc::new(entry), 0))
+    }
+}
+
+impl Replica {
+    pub(super) fn new(epoch: Option<LeaderEpoch>, broker: Option<BrokerId>) -> Self {
+        let bits = |number: Option<i32>| u64::from(number.unwrap_or(-1).cast_unsigned());
+        Self(bits(epoch.map(|epoch| epoch.0)) << 32 | bits(broker))
     }
 }
 
@@ -81,7 +96,7 @@ impl Extent {
 
     /// Describes offsets up to `next` that have no batch.
     pub(super) const fn empty(next: Offset) -> Self {
-        Self { next, len: 0, last: None, fingerprint: 0, is_damaged: false }
+        Self { next, len: 0, last: None, fingerprint: 0, is_damaged: false, last_missing: None }
     }
 
     /// Adds the checked part of `records`.
@@ -93,17 +108,25 @@ impl Extent {
             last: checked.last.or(self.last),
             fingerprint: fingerprint(self.fingerprint, bytes),
             is_damaged: self.is_damaged || checked.is_damaged,
+            last_missing: checked.last_missing.or(self.last_missing),
         }
     }
 }
 
 impl Run {
-    pub(super) fn new(from: Offset, extent: Extent, stored: Stored, fetched: SystemTime) -> Self {
+    pub(super) fn new(
+        from: Offset,
+        extent: Extent,
+        stored: Stored,
+        fetched: SystemTime,
+        replica: Replica,
+    ) -> Self {
         static LAST_NUMBER: AtomicI64 = AtomicI64::new(0);
         Self {
             number: LAST_NUMBER.fetch_add(1, Ordering::Relaxed) + 1,
             from,
             fetched,
+            replica,
             extent: Mutex::new(extent),
             is_uncounted: AtomicBool::new(matches!(stored, Stored::InMemory(_))),
             stored: Mutex::new(stored),
@@ -127,6 +150,11 @@ impl Run {
 
     pub(super) fn stored(&self) -> Stored {
         self.stored.lock().clone()
+    }
+
+    /// Whether the run has the gaps that the cleaner of another replica has left.
+    pub(super) fn is_compacted_elsewhere(&self, current: Replica) -> bool {
+        self.replica != current && self.extent().last_missing.is_some()
     }
 
     /// Deletes the run's file, since the cluster no longer has these batches.

@@ -4,16 +4,16 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use bytes::Bytes;
 
 use crate::client::BrokerId;
 use crate::live::check::{Expected, check, fingerprint};
+use crate::live::compaction::Sighting;
 use crate::live::fetcher::Job;
 use crate::live::intake::Position;
 use crate::live::partition::ClusterPartition;
-use crate::live::runs::{Extent, Run, Stored};
+use crate::live::runs::{Extent, Replica, Run, Stored};
 use crate::live::shared::Shared;
 use crate::live::store::SavedRun;
 use crate::live::validation::{Claim, Evidence};
@@ -69,22 +69,21 @@ impl Shared {
 
     /// Writes the batches of a run to the cache, under a name if later processes may use them.
     pub(super) fn save(&self, partition: &ClusterPartition, run: &Run, bytes: &Bytes) -> io::Result<Entry> {
-        let (from, extent, fetched) = (run.from, run.extent(), run.fetched);
+        let (&Run { from, fetched, replica, .. }, extent) = (run, run.extent());
         // A later process asks the broker again about damage, since its disk may have been repaired.
         let Some((folder, last)) =
             partition.topic.store.folder.as_ref().zip(extent.last).filter(|_| !extent.is_damaged)
         else {
             return self.cache.set_aside(bytes, 0);
         };
-        let fetched_s = fetched.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
         let (partition, next) = (partition.info.name.partition, last.offset.next());
-        let saved = SavedRun { partition, from, next, fetched_s, fingerprint: extent.fingerprint };
+        let saved = SavedRun { partition, from, next, fetched, replica, fingerprint: extent.fingerprint };
         self.cache.save(folder, &saved.name(), bytes)
     }
 
     /// Serves jobs from the runs of earlier processes. Returns the jobs that were served, and the others.
     pub(super) fn load_saved_runs(&self, broker: BrokerId, jobs: Vec<Job>) -> (Vec<Job>, Vec<Job>) {
-        let loaded: Vec<_> = jobs.iter().map(|job| self.load(&job.at)).collect();
+        let loaded: Vec<_> = jobs.iter().map(|job| self.load(&job.at, broker)).collect();
         let claims = jobs.iter().zip(&loaded).filter_map(|(Job { at, .. }, loaded)| {
             let (_, run) = loaded.as_ref()?;
             let last = run.extent().last?;
@@ -102,7 +101,7 @@ impl Shared {
         let (mut served, mut others) = (Vec::new(), Vec::new());
         for (job, loaded) in jobs.into_iter().zip(loaded) {
             let is_served = loaded.is_some_and(|(saved, run)| match verdicts.next() {
-                Some(Ok(None)) => Arc::into_inner(run).is_some_and(|run| job.at.add(run)),
+                Some(Ok(None)) => Arc::into_inner(run).is_some_and(|run| add_saved(&job.at, run)),
                 Some(Ok(Some(_))) => {
                     job.at.partition.topic.store.remove(&self.cache, &saved);
                     false
@@ -116,7 +115,7 @@ impl Shared {
     }
 
     /// Reads the saved run that holds a position. The result has at least one batch. A file that is of no use is deleted.
-    fn load(&self, at: &Position) -> Option<(SavedRun, Arc<Run>)> {
+    fn load(&self, at: &Position, broker: BrokerId) -> Option<(SavedRun, Arc<Run>)> {
         let topic = &at.partition.topic;
         let saved = topic.store.holding(&self.cache, at.partition.info.name.partition, at.from)?;
         let expected = self.expected(at, saved.next)?;
@@ -127,13 +126,39 @@ impl Shared {
             let checked = check(&bytes, &Expected { from, is_irregular: true, ..expected });
             let is_sound = checked.doubt.is_none() && fingerprint(0, &bytes) == saved.fingerprint;
             let stored = Stored::Cached(Arc::new(entry), checked.bytes.start as u64);
-            let run = Run::new(checked.offsets.start, Extent::new(&checked, &bytes), stored, saved.fetched());
+            let run = Run::new(
+                checked.offsets.start,
+                Extent::new(&checked, &bytes),
+                stored,
+                saved.fetched,
+                saved.replica,
+            );
             (is_sound && checked.last.is_some() && checked.offsets.contains(&at.from)).then_some(run)
         };
-        let run = if topic.may_have_compacted(&self.cluster, saved.fetched()) { None } else { read() };
+        let sighting = at.partition.state.lock().compaction.sighting;
+        let is_usable = |run: &Run| {
+            !run.is_compacted_elsewhere(Replica::new(at.term.epoch, Some(broker)))
+                && !sighting
+                    .is_some_and(|sighting| sighting.doubts(run, || topic.tombstone_time(&self.cluster)))
+        };
+        let run = if topic.may_have_compacted(&self.cluster, saved.fetched) {
+            None
+        } else {
+            read().filter(is_usable)
+        };
         if run.is_none() {
             topic.store.remove(&self.cache, &saved);
         }
         Some((saved, Arc::new(run?)))
     }
+}
+
+/// Like [`Position::add`], but first notes the compaction that the run shows.
+fn add_saved(at: &Position, run: Run) -> bool {
+    if let Some(last_missing) = run.extent().last_missing {
+        let mut state = at.partition.state.lock();
+        let log_end = state.offsets().end;
+        state.compaction.note(Sighting { last_missing, time: run.fetched, replica: run.replica }, log_end);
+    }
+    at.add(run)
 }

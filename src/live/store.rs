@@ -1,10 +1,11 @@
 //! Names the files of runs in the disk cache, and finds those of earlier processes.
 //!
 //! ```text
-//! CACHE/clusters/CLUSTER-ID/TOPIC-ID/PARTITION_FROM_NEXT_FETCHED_FINGERPRINT.cached
+//! CACHE/clusters/CLUSTER-ID/TOPIC-ID/PARTITION_FROM_NEXT_FETCHED_CONTENT.cached
 //! ```
 //!
-//! A file has the broker's own batches with the offsets from `FROM` to `NEXT`. `FETCHED` is in seconds since 1970.
+//! A file has the broker's own batches with the offsets from `FROM` to `NEXT`. `FETCHED` is in microseconds since 1970. `CONTENT` has
+//! the replica and the fingerprint in one number, since earlier releases evict only files with five numbers.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -13,6 +14,7 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 
+use crate::live::runs::Replica;
 use crate::storage::cache::DiskCache;
 use crate::units::{Offset, PartitionId};
 
@@ -34,30 +36,30 @@ pub(super) struct SavedRun {
     pub(super) partition: PartitionId,
     pub(super) from: Offset,
     pub(super) next: Offset,
-    pub(super) fetched_s: u64,
+    pub(super) fetched: SystemTime,
+    pub(super) replica: Replica,
     pub(super) fingerprint: u64,
 }
 
 impl SavedRun {
     pub(super) fn name(&self) -> String {
-        let Self { partition, from, next, fetched_s, fingerprint } = self;
-        format!("{partition}_{from}_{next}_{fetched_s}_{fingerprint:016x}")
+        let Self { partition, from, next, fetched, replica: Replica(replica), fingerprint } = self;
+        let fetched_us = fetched.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
+        format!("{partition}_{from}_{next}_{fetched_us}_{replica:016x}{fingerprint:016x}")
     }
 
     fn parse(name: &str) -> Option<Self> {
-        let [partition, from, next, fetched_s, fingerprint] =
+        let [partition, from, next, fetched_us, content] =
             name.split('_').collect::<Vec<_>>().try_into().ok()?;
+        let (replica, fingerprint) = content.split_at_checked(16)?;
         Some(Self {
             partition: partition.parse().ok()?,
             from: Offset(from.parse().ok()?),
             next: Offset(next.parse().ok()?),
-            fetched_s: fetched_s.parse::<u32>().ok()?.into(),
+            fetched: SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(fetched_us.parse().ok()?))?,
+            replica: Replica(u64::from_str_radix(replica, 16).ok()?),
             fingerprint: u64::from_str_radix(fingerprint, 16).ok()?,
         })
-    }
-
-    pub(super) fn fetched(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_secs(self.fetched_s)
     }
 }
 
@@ -77,7 +79,7 @@ impl TopicStore {
             let names = self.folder.iter().flat_map(|folder| cache.names(folder));
             for run in names.filter_map(|name| SavedRun::parse(&name)) {
                 let same_start = earlier.entry(run.partition).or_default().entry(run.from).or_insert(run);
-                if (same_start.next, same_start.fetched_s) < (run.next, run.fetched_s) {
+                if (same_start.next, same_start.fetched) < (run.next, run.fetched) {
                     *same_start = run;
                 }
             }

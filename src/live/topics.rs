@@ -21,7 +21,7 @@ use crate::units::{PartitionId, TopicPartition};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the records of a compacted topic are believed. Brokers look for logs to clean every 15 s, and find one less often.
 const CLEANER_INTERVAL: Duration = Duration::from_secs(60);
-/// How long a topic's `cleanup.policy` is believed, and how long a request for it may take.
+/// How long a topic's configuration is believed, and how long a request for it may take.
 const POLICY_AGE: Duration = Duration::from_secs(300);
 const POLICY_TIMEOUT: Duration = Duration::from_secs(2);
 /// If questions about two partitions follow each other within this time, the other partitions are asked about too.
@@ -121,10 +121,17 @@ pub(super) struct ClusterTopic {
     pub(super) last_miss: Mutex<Option<(Instant, u64)>>,
     /// The size of the largest batch in the last answer; 0 before the first one.
     batch_bytes: AtomicU64,
-    /// Whether the topic may be compacted, and when that was requested.
-    policy: Mutex<Option<(bool, Instant)>>,
+    policy: Mutex<Option<Policy>>,
     /// The partition that a broker was asked about last, or `None` for all of them, and when.
     last_question: Mutex<Option<(Option<PartitionId>, Instant)>>,
+}
+
+/// The configuration of a topic's compaction. If the user may not read it, the worst case is assumed.
+#[derive(Debug, Clone, Copy)]
+struct Policy {
+    may_compact: bool,
+    tombstone_time: Duration,
+    requested: Instant,
 }
 
 impl ClusterTopic {
@@ -165,20 +172,28 @@ impl ClusterTopic {
 
     /// Whether a broker may have compacted records since they were fetched. An unknown policy may be `compact`.
     pub(super) fn may_have_compacted(&self, cluster: &Cluster, fetched: SystemTime) -> bool {
-        if !is_older_than_a_cleaning(fetched) {
-            return false;
-        }
+        is_older_than_a_cleaning(fetched) && self.policy(cluster).may_compact
+    }
+
+    /// Returns `delete.retention.ms`: how long a tombstone outlives its values. It is 0 if it is unknown.
+    pub(super) fn tombstone_time(&self, cluster: &Cluster) -> Duration {
+        self.policy(cluster).tombstone_time
+    }
+
+    fn policy(&self, cluster: &Cluster) -> Policy {
         let mut known = self.policy.lock();
         let request = || {
             let configs = cluster.with_timeout(POLICY_TIMEOUT).configs(&self.name).unwrap_or_default();
-            let policy = configs.into_iter().find(|config| config.name == "cleanup.policy");
-            (
-                policy.and_then(|policy| policy.value).is_none_or(|policy| policy.contains("compact")),
-                Instant::now(),
-            )
+            let value = |name| configs.iter().find(|config| config.name == name)?.value.as_deref();
+            let tombstone_ms = value("delete.retention.ms").and_then(|ms| ms.parse().ok());
+            Policy {
+                may_compact: value("cleanup.policy").is_none_or(|policy| policy.contains("compact")),
+                tombstone_time: Duration::from_millis(tombstone_ms.unwrap_or(0)),
+                requested: Instant::now(),
+            }
         };
-        let policy = known.filter(|(_, at)| at.elapsed() < POLICY_AGE).unwrap_or_else(request);
-        known.insert(policy).0
+        let policy = known.filter(|policy| policy.requested.elapsed() < POLICY_AGE).unwrap_or_else(request);
+        *known.insert(policy)
     }
 }
 

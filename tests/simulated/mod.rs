@@ -10,6 +10,7 @@ mod reader;
 mod retention;
 mod search;
 mod second_mount;
+mod tombstones;
 
 use std::path::Path;
 

@@ -3,27 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read};
 use std::process::Stdio;
-use std::time::Duration;
 
-use kafka_protocol::messages::ApiKey;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::common::model::Numbers;
-use crate::common::mounted::wait_until;
 use crate::common::process::Run;
 use crate::common::script::{bash, sh};
 use crate::common::shown::{ShownRecord, text};
-use crate::common::simulated::{Fault, Log, SimulatedCluster, record};
+use crate::common::simulated::{Log, SimulatedCluster, record};
 use crate::common::size::scaled;
 
-const PARTITIONS: usize = 4;
+pub(super) const PARTITIONS: usize = 4;
 /// The records of each partition before the change.
 const RECORDS: i64 = 200;
 const BATCH_RECORDS: usize = 5;
 const PADDING: usize = 500;
 /// It holds less than one partition.
-const SMALL_CACHE: &str = "-o unpack_limit=64K";
+pub(super) const SMALL_CACHE: &str = "-o unpack_limit=64K";
 
 /// The changes that a cluster makes at once.
 #[derive(Debug, Clone, Copy, Default)]
@@ -90,7 +87,7 @@ impl Change {
 }
 
 /// Returns the offsets in `.jsonl`, by partition. Keys begin with the number of their partition.
-fn offsets_in(output: &str) -> Vec<Vec<i64>> {
+pub(super) fn offsets_in(output: &str) -> Vec<Vec<i64>> {
     let mut all = vec![Vec::new(); PARTITIONS];
     for line in output.lines() {
         let record: Value = serde_json::from_str(line).unwrap();
@@ -101,7 +98,7 @@ fn offsets_in(output: &str) -> Vec<Vec<i64>> {
 }
 
 /// Returns the offsets of the records that a consumer keeps.
-fn table(records: &[ShownRecord]) -> Vec<i64> {
+pub(super) fn table(records: &[ShownRecord]) -> Vec<i64> {
     let latest: BTreeMap<_, _> = records.iter().map(|record| (&record.key, record)).collect();
     let kept = latest.into_values().filter(|record| record.value.is_some());
     Vec::from_iter(BTreeSet::from_iter(kept.map(|record| record.offset)))
@@ -310,35 +307,6 @@ fn the_file_of_a_table_lacks_no_key_that_is_updated_and_compacted_during_its_sca
     }
 }
 
-#[test]
-fn a_table_shows_no_cached_value_whose_tombstone_the_cleaner_has_removed() {
-    let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
-    let append = |offset: i64, key: &str| {
-        cluster.with(|state| state.logs[0].append(vec![record(0, offset, 0).with_key(key)]));
-    };
-    cluster.with(|state| state.configs = vec![("delete.retention.ms", "100".to_owned())]);
-    append(0, "deleted");
-    append(1, "kept");
-    let script = format!("topicfs cat -o cache_dir=$PWD/cache {} t/table", cluster.spec());
-    let other_directory = tempfile::tempdir().unwrap();
-    let fs = super::open(&cluster, other_directory.path());
-    assert_eq!(bash(directory.path(), &script).1, "0 0 \n0 1 \n");
-    assert_eq!(text(&fs, "t/0/log"), "0 0 \n0 1 \n");
-    // The tombstone had the offset 2.
-    append(3, "new");
-    cluster.with(|state| state.logs[0].compact(|record| record.offset == 0));
-    // The cleaner's two passes take at least a second.
-    std::thread::sleep(Duration::from_millis(1100));
-    let (status, output, said) = bash(directory.path(), &script);
-    assert_eq!((status, &*output), (1, "0 1 \n0 3 \n"), "{said}");
-    assert_eq!(bash(directory.path(), &script), (0, output, String::new()));
-    wait_until("the new record is shown", || text(&fs, "t/0/offsets/latest") == "4\n");
-    // The file that finds the change fails, like each file of a log that is compacted while it is open.
-    let error = fs.read_whole(&fs.resolve("t/table").unwrap(), |_| Ok(())).unwrap_err();
-    assert!(format!("{error:?}").contains("Stale"), "{error:?}");
-    assert_eq!(text(&fs, "t/table"), "0 1 \n0 3 \n");
-}
-
 /// So many offsets make each partition a wave of its own.
 fn wide_partitions() -> SimulatedCluster {
     let cluster = SimulatedCluster::start(3, 0);
@@ -368,28 +336,4 @@ fn the_tables_of_a_cluster_have_the_headers_of_their_files() {
         let count = output.lines().filter(|line| line.contains("offset")).count();
         assert_eq!((status, count), (0, headers), "{output}{said}");
     }
-}
-
-#[test]
-#[ignore = "waits for a slow cluster"]
-fn a_table_warns_if_its_scan_outlasts_the_tombstones() {
-    for (tombstone_ms, warns) in [("500", true), ("600000", false)] {
-        let (cluster, directory) = (wide_partitions(), tempfile::tempdir().unwrap());
-        cluster.with(|state| {
-            state.configs = vec![("delete.retention.ms", tombstone_ms.to_owned())];
-            state.faults = vec![Fault::Delay(ApiKey::Fetch, 1100)];
-        });
-        let (status, _, said) = bash(directory.path(), &format!("topicfs cat {} t/0/table", cluster.spec()));
-        assert_eq!((status, said.contains("may have keys whose tombstones")), (0, warns), "{said}");
-    }
-}
-
-#[test]
-#[ignore = "waits for a slow cluster"]
-fn a_long_scan_warns_of_tombstones_if_the_user_may_not_read_their_time() {
-    let (cluster, directory) = (wide_partitions(), tempfile::tempdir().unwrap());
-    cluster.with(|state| state.faults = vec![Fault::Delay(ApiKey::Fetch, 15_100)]);
-    let script = format!("topicfs cat -o cluster_timeout=60s {} t/0/table", cluster.spec());
-    let (status, _, said) = bash(directory.path(), &script);
-    assert!(status == 0 && said.contains("If delete.retention.ms is lower"), "{said}");
 }

@@ -1,5 +1,6 @@
 //! `by-key` and `--key` share one index. It outlives the cached records, and never hides a record.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -204,32 +205,100 @@ fn a_search_from_the_end_does_not_go_further_back_each_time() {
 }
 
 #[test]
-fn a_new_leader_that_has_compacted_less_shows_all_its_records() {
-    for words in SEARCHES {
-        let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
-        append_unique(&cluster, 20, 0);
-        let twin = SimulatedCluster::start(1, 0);
-        append_unique(&twin, 20, 0);
-        let mut replica = twin.with(|state| state.logs.remove(0));
-        cluster.with(|state| state.logs[0].compact(|record| record.offset == 33));
-        assert_eq!(search(&cluster, directory.path(), words, "0-33").1, "");
-        replica.elect(1);
-        cluster.with(|state| state.logs[0] = replica);
-        assert_eq!(search(&cluster, directory.path(), words, "0-33").1, "0 33 \n", "{words}");
+fn a_replica_that_has_compacted_less_shows_all_its_records() {
+    let filled = |magic| {
+        let cluster = SimulatedCluster::start(1, 0);
+        let keyed = |offset| record(0, offset, 0).with_key(format!("0-{offset}"));
+        let batch =
+            |first| Plan::of((first..first + 4).map(keyed).collect(), Compression::Gzip).with_magic(magic);
+        cluster.with(|state| (0..20).for_each(|number| state.logs[0].append_batch(batch(4 * number))));
+        cluster
+    };
+    let cases = [(2, false), (1, false), (2, true)];
+    for (words, (magic, is_follower)) in SEARCHES.iter().flat_map(|words| cases.map(|case| (words, case))) {
+        let (cluster, directory) = (filled(magic), tempfile::tempdir().unwrap());
+        let mut replica = filled(magic).with(|state| state.logs.remove(0));
+        // The cached records stay too.
+        let words = words.replace("KEY", "0-33").replace("$k", &cluster.spec());
+        let script = format!("topicfs {words} -o cache_dir=$PWD/cache -X client.rack=a");
+        cluster.with(|state| {
+            state.follower = is_follower.then_some(1);
+            state.logs[0].compact(|record| record.offset == 33);
+        });
+        assert_eq!(bash(directory.path(), &script).1, "");
+        if !is_follower {
+            replica.elect(1);
+        }
+        cluster.with(|state| (state.logs[0], state.follower) = (replica, is_follower.then_some(2)));
+        let (_, output, said) = bash(directory.path(), &script);
+        assert_eq!((&*output, &*said), ("0 33 \n", ""), "{words}, magic {magic}, {is_follower}");
     }
 }
 
 #[test]
-fn the_index_of_a_compacted_log_serves_while_its_leader_stays() {
-    let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
-    append_unique(&cluster, 4000, 1000);
+fn head_and_tail_choose_the_same_records_with_the_index_or_say_why_not() {
+    let mut told = BTreeSet::new();
+    for seed in 0..scaled(8) {
+        let numbers = &mut Numbers::new(seed);
+        let cluster = SimulatedCluster::start(2, seed);
+        for (partition, offset) in (0..60).flat_map(|offset| [(0, offset), (1, offset)]) {
+            let mut own = record(partition, offset, 0).with_key(format!("{}", numbers.below(10)));
+            own.timestamp += numbers.below(100) as i64;
+            cluster.with(|state| state.logs[partition].append(vec![own]));
+        }
+        cluster.with(|state| state.logs[0].append(vec![record(0, 60, 0).with_key("alone")]));
+        let directory = tempfile::tempdir().unwrap();
+        search(&cluster, directory.path(), SEARCHES[0], "other");
+        for (words, key) in
+            ["head -n 2", "tail -n 2", "tail -n +3", "grep --newest-first -m 2 --format txt ''"]
+                .into_iter()
+                .flat_map(|words| [(words, "1"), (words, "alone")])
+        {
+            let words = format!("{words} --key KEY $k t");
+            let scanned = search(&cluster, directory.path(), &format!("{words} -o cache=off"), key);
+            let (_, output, said) = search(&cluster, directory.path(), &words, key);
+            let is_told = key != "alone" && said.lines().count() == 1 && said.contains("several partitions");
+            assert!(
+                scanned.2.is_empty() && (is_told || said.is_empty() && output == scanned.1),
+                "seed {seed}, {words}: {said}"
+            );
+            told.extend(is_told.then_some(words));
+        }
+    }
+    assert_eq!(told.len(), 4, "{told:?}");
+}
+
+#[test]
+fn the_index_of_a_compacted_log_serves_while_its_leader_or_follower_stays() {
+    let cluster = SimulatedCluster::start(1, 0);
+    append_unique(&cluster, 1001, 4000);
     cluster.with(|state| state.logs[0].compact(|record| record.offset % 12 < 5));
-    search(&cluster, directory.path(), SEARCHES[0], "other");
-    for words in SEARCHES {
+    for (follower, flags) in [(None, ""), (Some(1), "-X client.rack=a")] {
+        let directory = tempfile::tempdir().unwrap();
+        cluster.with(|state| state.follower = follower);
+        search(&cluster, directory.path(), &format!("{} {flags}", SEARCHES[0]), "other");
+        for words in SEARCHES.map(|words| format!("{words} {flags}")) {
+            cluster.take_traffic();
+            let (_, output, said) = search(&cluster, directory.path(), &words, "0-1205");
+            assert!(output.starts_with("0 1205 ") && said.is_empty(), "{words}: {said}");
+            let traffic = cluster.take_traffic();
+            assert!(traffic.batch_bytes * 100 < size(&cluster), "{words}: {traffic:?}");
+        }
+    }
+}
+
+#[test]
+fn a_mount_checks_the_cached_value_of_a_second_key_with_a_small_download() {
+    let cluster = SimulatedCluster::start(1, 0);
+    append_unique(&cluster, 1001, 4000);
+    cluster.with(|state| state.logs[0].compact(|record| record.offset % 12 < 5));
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    assert!(!mounted.path("t/by-key/other").exists());
+    for most_percent in [1, 0] {
         cluster.take_traffic();
-        assert!(search(&cluster, directory.path(), words, "0-1205").1.starts_with("0 1205 "), "{words}");
+        assert!(std::fs::read(mounted.path("t/by-key/0-1205")).unwrap().starts_with(b"0 1205 "));
         let traffic = cluster.take_traffic();
-        assert!(traffic.batch_bytes * 100 < size(&cluster), "{words}: {traffic:?}");
+        assert!(traffic.batch_bytes * 100 <= size(&cluster) * most_percent, "{traffic:?}");
     }
 }
 

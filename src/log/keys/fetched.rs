@@ -24,6 +24,8 @@ use crate::units::Offset;
 const AGE_AT_START: Duration = Duration::from_secs(1);
 /// The same for its later steps. They go through the partitions one by one, so each question would take a round trip.
 const AGE_ON_THE_WAY: Duration = Duration::from_secs(60);
+/// How often the index goes on to a later end. The cleaner leaves the newest records alone, so one more pass usually suffices.
+const MAX_PASSES: usize = 10;
 
 /// Fills the holes of one partition's index.
 struct Filling<'a> {
@@ -56,18 +58,16 @@ impl KeyIndex {
         let mut stretches = self.stretches.lock();
         let mut own = Located { stretches: &mut stretches, partition, cache: options.cache };
         stretches::confirm_all(std::slice::from_mut(&mut own), AGE_ON_THE_WAY)?;
-        let holes = own.holes(end)?;
-        let offsets_left = holes.iter().map(|hole| hole.end.0.abs_diff(hole.start.0)).sum();
         let mut filling = Filling {
             index: self,
             own,
             pace: options.pace,
             decoder: Decoder::default(),
             doubtful: Vec::new(),
-            offsets_left,
+            offsets_left: 0,
         };
         self.done.store(0, Ordering::Relaxed);
-        let filled = holes.into_iter().try_for_each(|hole| filling.fill(hole));
+        let filled = filling.fill_below(end);
         self.total.store(0, Ordering::Relaxed);
         // An interrupted download goes on from here.
         filling.own.save();
@@ -107,6 +107,21 @@ impl KeyIndex {
 }
 
 impl Filling<'_> {
+    /// Goes on beyond `end` if the cleaner may have removed records in favour of later ones. Their keys would be missing otherwise.
+    fn fill_below(&mut self, end: Offset) -> Result<(), LogError> {
+        let mut offsets = Offset(0)..end;
+        for _ in 0..MAX_PASSES {
+            let holes = self.own.holes(offsets.clone())?;
+            self.offsets_left = holes.iter().map(|hole| hole.end.0.abs_diff(hole.start.0)).sum();
+            holes.into_iter().try_for_each(|hole| self.fill(hole))?;
+            offsets = offsets.end..self.own.partition.known_compaction().log_end.unwrap_or(end);
+            if offsets.is_empty() {
+                return Ok(());
+            }
+        }
+        Err(self.own.partition.stale())
+    }
+
     fn fill(&mut self, hole: Range<Offset>) -> Result<(), LogError> {
         let partition = self.own.partition;
         let mut collector = self.index.collector(hole.start);

@@ -30,6 +30,10 @@ impl Ranges {
         self.0.is_empty()
     }
 
+    pub(crate) fn insert(&mut self, offsets: Range<Offset>) {
+        *self = self.0.drain(..).chain([offsets]).collect();
+    }
+
     /// Returns the parts of `offsets` that are not in the set, in order.
     pub(crate) fn outside(&self, offsets: Range<Offset>) -> impl Iterator<Item = Range<Offset>> {
         let Range { mut start, end } = offsets;

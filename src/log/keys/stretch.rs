@@ -3,7 +3,7 @@
 //! A stretch stays true while retention and the cleaner remove records: it then names batches in vain, but misses none. A
 //! truncation makes it wrong. So it keeps its last batch, by which the cluster can tell.
 //!
-//! Each replica compacts by itself. So a stretch of compacted offsets also lacks records that the next leader may still have.
+//! Each replica compacts by itself. So a stretch of compacted offsets also lacks records that another replica may still have.
 
 use std::fs;
 use std::io;
@@ -21,7 +21,7 @@ use super::run::{Merged, Run};
 use super::sorted_file::SortedFile;
 use super::space::KeySpace;
 use crate::format::batch::{Batch, Decoder, Limits};
-use crate::log::partition::{ALL_OFFSETS, Partition};
+use crate::log::partition::Partition;
 use crate::log::sidecar::Sidecars;
 use crate::log::source::on_demand::{HEAD_LEN, SeenBatch};
 use crate::storage::cache::open_file;
@@ -34,10 +34,11 @@ pub(super) struct Stretch {
     pub(super) last: SeenBatch,
     /// The size of the batches.
     pub(super) log_bytes: u64,
-    /// Whether some offsets had no record.
-    pub(super) is_compacted: bool,
-    /// See [`LogHistory::term`](crate::log::source::on_demand::LogHistory::term). It is set when the stretch is added to an index.
-    pub(super) term: u64,
+    /// The last offset that had no record.
+    pub(super) last_missing: Option<Offset>,
+    /// See [`KnownCompaction::origin`](crate::log::source::on_demand::KnownCompaction::origin). It is set when the stretch is added to
+    /// an index.
+    pub(super) origin: u64,
     pub(super) run: Arc<Run>,
 }
 
@@ -58,8 +59,9 @@ struct Stored {
     /// -1 if the batch has none.
     epoch: I32,
     head: [u8; HEAD_LEN],
-    is_compacted: u8,
-    term: U64,
+    /// -1 if each offset had a record.
+    last_missing: I64,
+    origin: U64,
 }
 
 /// Makes stretches of the batches that a reader passes, in the order of the log.
@@ -70,7 +72,7 @@ pub(crate) struct Collector {
     /// No batch from this offset on was left out.
     pub(super) start: Offset,
     last: Option<SeenBatch>,
-    is_compacted: bool,
+    last_missing: Option<Offset>,
     pub(super) log_bytes: u64,
     pub(super) collected: EntryCollector,
 }
@@ -87,6 +89,11 @@ impl Stretch {
         self.start..self.last.last_offset.next()
     }
 
+    /// Whether the stretch lacks the records that the cleaner of another replica has removed.
+    pub(super) const fn is_compacted_elsewhere(&self, origin: u64) -> bool {
+        self.last_missing.is_some() && self.origin != origin
+    }
+
     /// Opens a file of an earlier process. One that is corrupt, or has another version, is deleted.
     pub(super) fn open(space: &Arc<KeySpace>, path: PathBuf) -> Option<Self> {
         let (file, _) = open_file(&path).ok()?;
@@ -101,8 +108,8 @@ impl Stretch {
             start: Offset(stored.start.get()),
             last: SeenBatch { last_offset: Offset(stored.last_offset.get()), epoch, head: stored.head },
             log_bytes: stored.log_bytes.get(),
-            is_compacted: stored.is_compacted != 0,
-            term: stored.term.get(),
+            last_missing: Some(Offset(stored.last_missing.get())).filter(|offset| offset.0 >= 0),
+            origin: stored.origin.get(),
             run: Arc::new(Run::in_file(space, Vec::new(), file, Some(path))),
         })
     }
@@ -111,15 +118,18 @@ impl Stretch {
     pub(super) fn join(space: &Arc<KeySpace>, all: &[Self], home: Option<Home<'_>>) -> io::Result<Self> {
         let (first, Self { last, .. }) = all.first().zip(all.last()).ok_or(io::ErrorKind::InvalidInput)?;
         let log_bytes: u64 = all.iter().map(|one| one.log_bytes).sum();
-        let Self { is_compacted, term, .. } = *all.iter().find(|one| one.is_compacted).unwrap_or(first);
+        let last_missing = all.iter().filter_map(|one| one.last_missing).max();
+        // The gaps of different replicas fit none of them.
+        let origin = all.iter().find(|one| one.last_missing.is_some()).unwrap_or(first).origin;
+        let origin = if all.iter().any(|one| one.is_compacted_elsewhere(origin)) { 0 } else { origin };
         let stored = Stored {
             start: first.start.0.into(),
             log_bytes: log_bytes.into(),
             last_offset: last.last_offset.0.into(),
             epoch: last.epoch.map_or(-1, |epoch| epoch.0).into(),
             head: last.head,
-            is_compacted: is_compacted.into(),
-            term: term.into(),
+            last_missing: last_missing.map_or(-1, |offset| offset.0).into(),
+            origin: origin.into(),
         };
         let count = all.iter().map(|one| one.run.len()).sum();
         let entries = Merged::new(all.iter().map(|one| &one.run), (0, 0))?;
@@ -134,7 +144,7 @@ impl Stretch {
             }
             None => Run::in_file(space, Vec::new(), write(space.nameless()?)?, None),
         };
-        Ok(Self { start: first.start, last: *last, log_bytes, is_compacted, term, run: Arc::new(run) })
+        Ok(Self { start: first.start, last: *last, log_bytes, last_missing, origin, run: Arc::new(run) })
     }
 }
 
@@ -145,7 +155,7 @@ impl Collector {
             space,
             start,
             last: None,
-            is_compacted: false,
+            last_missing: None,
             log_bytes: 0,
             collected: EntryCollector::default(),
         }
@@ -163,7 +173,7 @@ impl Collector {
         }
         self.collected.add(&self.keying, batch, decoder, limits, position_of_fetched)?;
         let expected = self.last.map_or(self.start, |last| last.last_offset.next());
-        self.is_compacted |= batch.header.lacks_offsets(expected..ALL_OFFSETS.end);
+        self.last_missing = batch.last_missing(expected, decoder, limits).or(self.last_missing);
         self.last = Some(SeenBatch::of(batch));
         self.log_bytes += batch.bytes.len() as u64;
         Ok(())
@@ -184,8 +194,8 @@ impl Collector {
         let EntryCollector { entries, has_damage, .. } = std::mem::take(&mut self.collected);
         let run = Arc::new(Run::in_memory(&self.space, Vec::new(), sorted(&entries)));
         let Some(last) = self.last else { return has_damage.then_some(Collected::Doubtful(run)) };
-        let Self { start, log_bytes, is_compacted, .. } = *self;
-        let stretch = Stretch { start, last, log_bytes, is_compacted, term: 0, run };
+        let Self { start, log_bytes, last_missing, .. } = *self;
+        let stretch = Stretch { start, last, log_bytes, last_missing, origin: 0, run };
         self.restart(stretch.offsets().end);
         if has_damage || partition.unanswered().iter().any(|gap| gap.touches(&stretch.offsets())) {
             return Some(Collected::Doubtful(stretch.run));

@@ -43,7 +43,6 @@ struct Confirmation {
     at: Instant,
     truncations: usize,
     log_start: Offset,
-    term: u64,
 }
 
 /// The stretches of a partition, and the cache for them.
@@ -61,6 +60,12 @@ pub(super) fn confirm_all(all: &mut [Located<'_>], max_age: Duration) -> Result<
     for one in all.iter_mut().filter(|one| !one.is_confirmed(max_age)) {
         due.push((one.begin_confirmation()?, one));
     }
+    let compacted = due.iter().map(|(_, one)| one).filter(|one| one.stretches.last_missing().is_some());
+    let compacted = Vec::from_iter(compacted.map(|one| one.partition));
+    if let Some(history) = compacted.first().and_then(|first| first.history()) {
+        history.find_replicas(&Vec::from_iter(compacted.iter().map(|partition| &***partition)));
+    }
+    due.iter_mut().for_each(|(_, one)| one.drop_compacted_elsewhere());
     // A request names a partition once. Dropping a stretch moves only those that were checked before.
     let rounds = due.iter().map(|(_, one)| one.stretches.all.len()).max().unwrap_or(0);
     for index in (0..rounds).rev() {
@@ -75,6 +80,9 @@ pub(super) fn confirm_all(all: &mut [Located<'_>], max_age: Duration) -> Result<
         }
     }
     for (confirmation, one) in due {
+        if let Some((history, last_missing)) = one.partition.history().zip(one.stretches.last_missing()) {
+            history.note_missing(one.partition, last_missing);
+        }
         one.stretches.confirmed = Some(confirmation);
         one.stretches.space.note_saved(one.partition, saved_len(one.stretches.runs()));
     }
@@ -104,6 +112,14 @@ impl Stretches {
     pub(super) fn offset_bytes(&self) -> f64 {
         let offsets: f64 = self.all.iter().map(|one| one.offsets().end.0.abs_diff(one.start.0) as f64).sum();
         log_bytes(&self.all) as f64 / offsets.max(1.0)
+    }
+
+    fn last_missing(&self) -> Option<Offset> {
+        self.all.iter().filter_map(|one| one.last_missing).max()
+    }
+
+    fn drop_if(&mut self, is_outdated: impl Fn(&Stretch) -> bool) {
+        self.all.extract_if(.., |one| is_outdated(one)).for_each(|one| one.run.remove_file());
     }
 
     fn runs(&self) -> impl Iterator<Item = &Arc<Run>> {
@@ -166,9 +182,9 @@ impl Stretches {
 }
 
 impl Located<'_> {
-    /// Returns the offsets below `end` that the log has, and that are not indexed.
-    pub(super) fn holes(&self, end: Offset) -> Result<Vec<Range<Offset>>, LogError> {
-        Ok(self.stretches.covered().outside(self.partition.log_start()?..end).collect())
+    /// Returns those of these offsets that the log has, and that are not indexed.
+    pub(super) fn holes(&self, Range { start, end }: Range<Offset>) -> Result<Vec<Range<Offset>>, LogError> {
+        Ok(self.stretches.covered().outside(self.partition.log_start()?.max(start)..end).collect())
     }
 
     /// Adds a stretch that was read since the last confirmation.
@@ -176,11 +192,10 @@ impl Located<'_> {
     /// # Errors
     /// [`LogError::Stale`] after a truncation, which the older stretches may not have survived. Also if a file can't be written.
     pub(super) fn add(&mut self, stretch: Stretch) -> Result<(), LogError> {
-        let Some(Confirmation { term, .. }) = self.stretches.confirmed.filter(|_| self.is_untruncated())
-        else {
+        if !self.is_untruncated() {
             return Err(self.partition.stale());
-        };
-        self.stretches.all.push(Stretch { term, ..stretch });
+        }
+        self.stretches.all.push(Stretch { origin: self.partition.known_compaction().origin, ..stretch });
         self.stretches.sort();
         let in_memory = self.stretches.runs().filter(|run| run.memory().is_some()).count();
         if in_memory > MAX_IN_MEMORY || self.stretches.space.is_full() {
@@ -230,7 +245,15 @@ impl Located<'_> {
     }
 
     fn is_confirmed(&self, max_age: Duration) -> bool {
-        self.is_untruncated() && self.stretches.confirmed.is_some_and(|known| known.at.elapsed() < max_age)
+        let origin = self.partition.known_compaction().origin;
+        self.is_untruncated()
+            && self.stretches.confirmed.is_some_and(|known| known.at.elapsed() < max_age)
+            && !self.stretches.all.iter().any(|one| one.is_compacted_elsewhere(origin))
+    }
+
+    fn drop_compacted_elsewhere(&mut self) {
+        let origin = self.partition.known_compaction().origin;
+        self.stretches.drop_if(|one| one.is_compacted_elsewhere(origin));
     }
 
     /// Loads the files if that is due, and drops the stretches that need no question.
@@ -250,11 +273,8 @@ impl Located<'_> {
             stretches.all.extend(paths.into_iter().filter_map(|path| Stretch::open(&stretches.space, path)));
             stretches.sort();
         }
-        let term = history.map_or(0, |history| history.term(self.partition));
-        let is_outdated =
-            |one: &mut Stretch| one.last.last_offset < log_start || one.is_compacted && one.term != term;
-        stretches.all.extract_if(.., is_outdated).for_each(|one| one.run.remove_file());
-        Ok(Confirmation { at: Instant::now(), truncations, log_start, term })
+        stretches.drop_if(|one| one.last.last_offset < log_start);
+        Ok(Confirmation { at: Instant::now(), truncations, log_start })
     }
 }
 

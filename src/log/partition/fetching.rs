@@ -7,10 +7,14 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use roaring::RoaringTreemap;
+
 use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
-use crate::log::source::on_demand::{Detail, Lasting, LogHistory, OnDemand, Reads, UnlistedRuns};
+use crate::log::source::on_demand::{
+    Detail, KnownCompaction, Lasting, LogHistory, OnDemand, Reads, UnlistedRuns,
+};
 use crate::storage::files::horizon::Horizon;
 use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
@@ -133,10 +137,18 @@ impl Partition {
         self.on_demand().and_then(|_| self.shared.source.services().history)
     }
 
-    /// Asks a live cluster for a configuration of the partition's topic. `None` if the user may not read it.
-    pub(crate) fn reported_config(&self, name: &str) -> Option<String> {
-        let mut topic = self.shared.source.services().configs?.topic(&self.name.topic);
-        topic.configs.remove(name).map(|(value, _)| value)
+    pub(crate) fn known_compaction(&self) -> KnownCompaction {
+        self.history().map(|history| history.compaction(&self.info)).unwrap_or_default()
+    }
+
+    /// See [`LogHistory::removed_among`].
+    pub(crate) fn removed_among(
+        &self,
+        offsets: impl IntoIterator<Item = Offset>,
+    ) -> Result<RoaringTreemap, LogError> {
+        let Some(history) = self.history() else { return Ok(RoaringTreemap::new()) };
+        let offsets = offsets.into_iter().map(|offset| offset.0.cast_unsigned()).collect();
+        Ok(history.removed_among(&[(&self.info, &offsets)])?.pop().unwrap_or_default())
     }
 
     /// Whether records are fetched when a reader asks for their offsets.

@@ -6,7 +6,8 @@
 use std::cell::Cell;
 use std::fmt::Debug;
 use std::ops::Range;
-use std::time::{Duration, SystemTime};
+
+use roaring::RoaringTreemap;
 
 use crate::format::batch::Batch;
 use crate::log::LogError;
@@ -104,18 +105,34 @@ pub(crate) trait LogHistory: Debug + Sync {
     /// If the cluster doesn't answer.
     fn confirm(&self, batches: &[(&PartitionInfo, SeenBatch)]) -> Result<Vec<bool>, LogError>;
 
-    /// Returns a number that changes with each election of the partition's leader. The partition's offsets must be known.
-    fn term(&self, partition: &PartitionInfo) -> u64;
+    /// Asks the leaders which replicas will send the records, if `client.rack` lets them choose. The partitions' offsets must be known.
+    fn find_replicas(&self, partitions: &[&PartitionInfo]);
 
-    /// Evicts records below `offset` that were fetched before `time`, and returns their offsets. `is_too_old` chooses among them: it gets
-    /// the time from their fetch to that of `offset`. The next reader fetches them again, and finds out whether they have changed.
-    fn evict_older(
+    fn compaction(&self, partition: &PartitionInfo) -> KnownCompaction;
+
+    /// Notes an offset that an earlier process has found missing in the replica that is read now.
+    fn note_missing(&self, partition: &PartitionInfo, last_missing: Offset);
+
+    /// Returns those of each log's offsets whose records are cached, but gone from the cluster. It asks only about records whose
+    /// tombstones may be among the missing offsets. The partitions must differ, and share their round trips.
+    ///
+    /// # Errors
+    /// If the cluster doesn't answer.
+    fn removed_among(
         &self,
-        partition: &PartitionInfo,
-        offset: Offset,
-        time: SystemTime,
-        is_too_old: &dyn Fn(Duration) -> bool,
-    ) -> Range<Offset>;
+        logs: &[(&PartitionInfo, &RoaringTreemap)],
+    ) -> Result<Vec<RoaringTreemap>, LogError>;
+}
+
+/// The traces of compaction that this process has met in a cluster's log.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct KnownCompaction {
+    /// Identifies the cleaner whose gaps readers get. It changes with the leader, with the follower that is read, and with `is_mixed`.
+    pub(crate) origin: u64,
+    /// Whether cached records have the gaps of another replica than the one that is read now.
+    pub(crate) is_mixed: bool,
+    /// The records that have replaced the missing ones lie below this offset. `None` if no offset was missing.
+    pub(crate) log_end: Option<Offset>,
 }
 
 /// Identifies a batch that was read.

@@ -99,7 +99,8 @@ impl Snapshot {
 
     /// Returns the keys of index entries, which must be sorted by offset. Each batch is read once.
     fn of_entries(&self, at: &KeysAt, latest: &[Entry]) -> Result<Vec<LiveKey>, Failure> {
-        let (mut keys, mut rest) = (Vec::new(), latest);
+        let (mut keys, mut gone, mut rest) = (Vec::new(), Vec::new(), latest);
+        let removed = self.partition.removed_among(latest.iter().map(Entry::offset))?;
         while let Some((first, last)) = rest.first().zip(rest.last()) {
             if self.partition.is_fetched_on_demand() && first.offset() >= self.start()? {
                 // Most batches have some key of the page, so they are fetched ahead.
@@ -118,30 +119,42 @@ impl Snapshot {
             }
             .unwrap_or_default();
             for entry in of_batch {
-                match last_records.remove(&entry.hash()) {
+                let known = last_records.remove(&entry.hash());
+                let known = known.filter(|_| !removed.contains(entry.offset().0.cast_unsigned()));
+                match known.map_or_else(|| self.older(at, entry.hash()), |known| Ok(Some(known)))? {
                     Some(known) => keys.extend(known),
-                    None => keys.extend(self.older(at, entry.hash())?),
+                    None => gone.push(entry.hash()),
                 }
             }
         }
+        keys.extend(self.replacements(at, &gone)?);
+        self.warn_of_mixed_replicas();
         Ok(keys)
     }
 
+    /// Returns the keys that have a value again, after the cleaner of a live cluster has removed the records that `at` knows of.
+    fn replacements(&self, at: &KeysAt, hashes: &[u64]) -> Result<Vec<LiveKey>, Failure> {
+        let has_grown = self.partition.known_compaction().log_end.is_some_and(|end| end > at.bounds.end);
+        if hashes.is_empty() || !has_grown {
+            return Ok(Vec::new());
+        }
+        let snapshot = self.view().snapshot(at.isolation)?;
+        let mut later = snapshot.keys_at()?;
+        later.bounds.start = later.bounds.start.max(at.bounds.end);
+        hashes
+            .iter()
+            .filter_map(|hash| snapshot.older(&later, *hash).map(Option::flatten).transpose())
+            .collect()
+    }
+
     /// Returns the key with this hash if its latest index entry is outside the visible range, but an earlier one is
-    /// inside.
-    fn older(&self, at: &KeysAt, number: u64) -> Result<Option<LiveKey>, Failure> {
+    /// inside. The outer `None` means that the key has no record there, and the inner one stands for a tombstone.
+    fn older(&self, at: &KeysAt, number: u64) -> Result<Option<Option<LiveKey>>, Failure> {
         let is_match = |key: &[u8]| hash(key) == number;
-        let found = self.latest(
-            &at.entries,
-            at.bounds,
-            number,
-            SearchedKey::new(number, &is_match),
-            &mut |record, _| {
-                let key = record.key.filter(|_| record.value.is_some());
-                key.map(|key| LiveKey { hash: number, offset: record.offset, key: key.to_vec() })
-            },
-        )?;
-        Ok(found.flatten())
+        self.latest(&at.entries, at.bounds, number, SearchedKey::new(number, &is_match), &mut |record, _| {
+            let key = record.key.filter(|_| record.value.is_some());
+            key.map(|key| LiveKey { hash: number, offset: record.offset, key: key.to_vec() })
+        })
     }
 }
 

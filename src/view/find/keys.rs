@@ -170,6 +170,7 @@ impl Snapshot {
         wanted: SearchedKey<'_>,
         mut visit: impl FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, ViewError> {
+        let mut log_end = None;
         self.with_keys(wanted.index(), |snapshot, entries| {
             let bounds = snapshot.bounds()?;
             let mut found: Option<(Offset, T)> = None;
@@ -182,11 +183,36 @@ impl Snapshot {
                     |record: &Record<'_>, place: &RecordPlace<'_>| (record.offset, visit(record, place));
                 found = snapshot.latest(entries, later, hash, wanted, &mut visit)?.or(found);
             }
+            match found {
+                Some(_) => snapshot.warn_of_mixed_replicas(),
+                None => snapshot.retry_if_overtaken(entries, wanted, &mut log_end)?,
+            }
             let from = found.as_ref().map_or(bounds.start, |(offset, _)| *offset);
             snapshot.fail_at_damage(from, snapshot.partition.log_end()?.min(bounds.end))?;
             snapshot.check_keys_from(if found.is_some() { from } else { ALL_OFFSETS.start }, entries)?;
             Ok(found.map(|(_, shown)| shown))
         })
+    }
+
+    /// Fails as stale if the cleaner of a live cluster may have removed the key's records in favour of one after the searched offsets.
+    /// `log_end` is that of the last attempt.
+    fn retry_if_overtaken(
+        &self,
+        entries: &Entries,
+        wanted: SearchedKey<'_>,
+        log_end: &mut Option<Offset>,
+    ) -> Result<(), Failure> {
+        let known = self.partition.known_compaction().log_end;
+        if std::mem::replace(log_end, known) == known {
+            return Ok(());
+        }
+        for hash in wanted.hashes() {
+            if entries.first_from(hash, Offset(0))?.is_some() {
+                self.partition.renew_end()?;
+                return Err(self.partition.stale().into());
+            }
+        }
+        Ok(())
     }
 
     /// Returns a range of offsets that contains all records of a key.
@@ -205,7 +231,8 @@ impl Snapshot {
                 wanted.hashes().into_iter().map(|hash| snapshot.first(entries, bounds, hash, wanted));
             Ok(firsts.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().min())
         })?;
-        Ok(start.map(|start| KeyRange { key, offsets: start..end }))
+        // The latest record may lie beyond this snapshot, if the cleaner has overtaken it.
+        Ok(Some(KeyRange { key, offsets: start.unwrap_or(end.plus(-1))..end }))
     }
 
     /// Returns the offset and the key's bytes of a value that no later record with the same bytes replaces.
@@ -250,7 +277,7 @@ impl Snapshot {
     }
 
     /// Calls `work` with an up-to-date index. Tries again with a new snapshot if the index is damaged, or if a broker
-    /// deletes segments meanwhile.
+    /// deletes segments meanwhile. Also if another replica of a compacted log has taken over.
     pub(super) fn with_keys<T>(
         &self,
         index: Index,
@@ -274,13 +301,17 @@ impl Snapshot {
             let snapshot = later.as_ref().unwrap_or(self);
             // Listed first, so that the index covers all records of the snapshot.
             snapshot.segments()?;
+            let origin = self.partition.known_compaction().origin;
             let result = match self.partition.is_fetched_on_demand() {
                 true => index.entries_below(&self.partition, snapshot.end_of_keys()?, options),
                 false => index.entries(&self.partition, options),
             };
             let result = result.map_err(Failure::from);
             let error = match result.and_then(|entries| work(snapshot, &entries)) {
-                Ok(done) => return Ok(done),
+                Ok(done) => match self.partition.known_compaction() {
+                    now if now.log_end.is_some() && now.origin != origin => self.partition.stale().into(),
+                    _ => return Ok(done),
+                },
                 Err(Failure::Index(error)) => {
                     let partition = &self.partition.name;
                     tracing::warn!(%partition, %error, "the index by key is built again");
@@ -339,7 +370,9 @@ impl Snapshot {
                     _ => return Ok(None),
                 },
             };
-            if let Some(shown) = self.last_in_batch(&entry, bounds, wanted, visit)? {
+            if self.partition.removed_among([entry.offset()])?.is_empty()
+                && let Some(shown) = self.last_in_batch(&entry, bounds, wanted, visit)?
+            {
                 return Ok(Some(shown));
             }
         }
@@ -379,8 +412,10 @@ impl Snapshot {
         wanted: SearchedKey<'_>,
         visit: &mut dyn FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, LogError> {
+        // If the batch of the entry was removed, a later one is found. Its records were judged by their own entries.
+        let offsets = bounds.start..bounds.end.min(entry.offset().next());
         for found in keys::batches(&self.partition, entry, entry.offset())?.iter().rev() {
-            let last = self.with_records(found, wanted.format, bounds.range(), |records, place| {
+            let last = self.with_records(found, wanted.format, offsets.clone(), |records, place| {
                 let last = records.filter(|record| wanted.is(&self.renderer, record)).last();
                 last.map(|record| visit(&record, place))
             })?;

@@ -37,6 +37,7 @@ pub mod merged;
 pub(crate) mod newest;
 pub mod passing;
 mod period_end;
+mod replicas;
 mod shown;
 pub(crate) mod shown_key;
 mod skipped;

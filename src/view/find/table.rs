@@ -7,11 +7,9 @@ mod passes;
 mod scan;
 mod tombstones;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use roaring::RoaringTreemap;
@@ -28,13 +26,10 @@ use crate::units::{Offset, Timestamp};
 use crate::view::error::ViewError;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::{FETCH_COST, Isolation};
-use scan::{Findings, Retention, Scan};
+use scan::{ByLane, Findings, Retention, Scan};
 
 /// A start wouldn't shorten the scan of a table.
 pub(crate) const ADVICE: &str = "To read less, name a partition, as in TOPIC/0/table.jsonl";
-
-/// The rows whose key is also in another partition, by lane.
-type Spread = BTreeMap<usize, RoaringTreemap>;
 
 /// The records that one partition has in a table.
 #[derive(Debug, Clone)]
@@ -55,8 +50,6 @@ struct Table {
     scanned: Vec<OnceLock<Scanned>>,
     /// Locked during a scan.
     earlier: Mutex<Earlier>,
-    /// The topic's `delete.retention.ms`, once it was requested.
-    tombstone_time: OnceLock<Option<Duration>>,
 }
 
 /// The result of a scan for one partition.
@@ -65,8 +58,6 @@ struct Scanned {
     rows: RoaringTreemap,
     offsets: Range<Offset>,
     continuity: Continuity,
-    /// How long the scan of a live cluster has taken, if it has met compaction.
-    time_if_compacted: Option<Duration>,
 }
 
 /// What the warnings about the whole table need of the partitions that are scanned.
@@ -75,7 +66,6 @@ struct Earlier {
     findings: Vec<Findings>,
     /// The latest update of each key. A table that is scanned at once needs none.
     keys: Option<Updates>,
-    begun: Option<SystemTime>,
 }
 
 impl PartialEq for Rows {
@@ -95,15 +85,7 @@ impl Rows {
     ) -> impl Iterator<Item = Self> {
         let scanned = ranges.iter().map(|_| OnceLock::new()).collect();
         let seed = fastrand::u64(..);
-        let table = Arc::new(Table {
-            ranges,
-            isolation,
-            time,
-            seed,
-            scanned,
-            earlier: Mutex::default(),
-            tombstone_time: OnceLock::new(),
-        });
+        let table = Arc::new(Table { ranges, isolation, time, seed, scanned, earlier: Mutex::default() });
         (0..table.ranges.len()).map(move |lane| Self { table: table.clone(), lane })
     }
 
@@ -199,38 +181,27 @@ impl Table {
         let mut earlier = self.earlier.lock();
         let lanes = self.scanned.partition_point(|scanned| scanned.get().is_some())..end;
         let Some((first, _)) = self.ranges.get(lanes.clone()).and_then(<[_]>::first) else { return Ok(()) };
-        let Earlier { mut findings, mut keys, begun } = std::mem::take(&mut *earlier);
-        let begun = begun.unwrap_or_else(SystemTime::now);
+        let Earlier { mut findings, mut keys } = std::mem::take(&mut *earlier);
         let new_updates = || Updates::new(first.shared.key_space.clone());
         if end < self.ranges.len() {
             keys.get_or_insert_with(new_updates);
         }
-        let updates = Mutex::new(new_updates());
-        let scan =
-            Scan { updates, retention, seed: self.seed, isolation: self.isolation, time: self.time, begun };
-        let mut scanned = self.read_logs(&scan, lanes.clone(), &mut findings)?;
-        let mut spread = Spread::new();
-        let collected = scan.updates.into_inner().for_each_latest(|update, is_elsewhere| {
-            let own = &mut scanned[update.lane as usize - lanes.start];
-            if update.offset() < own.offsets.start {
-                return Ok(());
-            }
-            if update.has_value() {
-                own.rows.insert(update.offset().0.cast_unsigned());
-            }
-            note_spread(&mut spread, update, is_elsewhere && keys.is_none());
-            keys.as_mut().map_or(Ok(()), |keys| keys.add(update))
-        });
-        collected.map_err(|error| index_error(&first.partition, error))?;
+        let (scanned, spread) = self.scan_until_present(&lanes, |removed| {
+            findings.truncate(lanes.start);
+            let updates = Mutex::new(new_updates());
+            let Self { seed, isolation, time, .. } = *self;
+            let scan = Scan { updates, retention, seed, isolation, time, removed };
+            let mut scanned = self.read_logs(&scan, lanes.clone(), &mut findings)?;
+            let spread = choose_rows(scan.updates.into_inner(), lanes.start, &mut scanned, keys.as_mut());
+            Ok((scanned, spread.map_err(|error| index_error(&first.partition, error))?))
+        })?;
         if end < self.ranges.len() {
-            *earlier = Earlier { findings, keys, begun: Some(begun) };
+            *earlier = Earlier { findings, keys };
         } else {
             let spread =
                 keys.map_or(Ok(spread), spread_of).map_err(|error| index_error(&first.partition, error))?;
             report_key_versions(first, &findings)?;
             self.report(&findings, &spread)?;
-            let all = self.scanned.iter().filter_map(OnceLock::get).chain(&scanned);
-            all.filter_map(|own| own.time_if_compacted).max().inspect(|time| self.warn_of_tombstones(*time));
         }
         for (slot, own) in self.scanned[lanes].iter().zip(scanned) {
             slot.get_or_init(|| own);
@@ -239,7 +210,7 @@ impl Table {
     }
 
     /// Gives one message for each kind of finding, however many partitions there are.
-    fn report(&self, findings: &[Findings], spread: &Spread) -> Result<(), ViewError> {
+    fn report(&self, findings: &[Findings], spread: &ByLane) -> Result<(), ViewError> {
         let views = || self.ranges.iter().map(|(view, _)| view);
         if let Some((view, _)) = views().zip(findings).find(|(_, found)| found.keyless > 0) {
             let records = counted(findings.iter().map(|found| found.keyless).sum::<u64>(), "record");
@@ -266,8 +237,31 @@ impl Table {
     }
 }
 
-fn spread_of(keys: Updates) -> io::Result<Spread> {
-    let mut spread = Spread::new();
+/// Adds the rows to `scanned`, which begins with the lane `first`. Returns those whose key is also in another partition, unless `keys`
+/// collects the keys of several scans.
+fn choose_rows(
+    updates: Updates,
+    first: usize,
+    scanned: &mut [Scanned],
+    mut keys: Option<&mut Updates>,
+) -> io::Result<ByLane> {
+    let mut spread = ByLane::new();
+    updates.for_each_latest(|update, is_elsewhere| {
+        let own = &mut scanned[update.lane as usize - first];
+        if update.offset() < own.offsets.start {
+            return Ok(());
+        }
+        if update.has_value() {
+            own.rows.insert(update.offset().0.cast_unsigned());
+        }
+        note_spread(&mut spread, update, is_elsewhere && keys.is_none());
+        keys.as_mut().map_or(Ok(()), |keys| keys.add(update))
+    })?;
+    Ok(spread)
+}
+
+fn spread_of(keys: Updates) -> io::Result<ByLane> {
+    let mut spread = ByLane::new();
     keys.for_each_latest(|update, is_elsewhere| {
         note_spread(&mut spread, update, is_elsewhere);
         Ok(())
@@ -275,7 +269,7 @@ fn spread_of(keys: Updates) -> io::Result<Spread> {
     Ok(spread)
 }
 
-fn note_spread(spread: &mut Spread, update: Update, is_elsewhere: bool) {
+fn note_spread(spread: &mut ByLane, update: Update, is_elsewhere: bool) {
     if is_elsewhere {
         spread.entry(update.lane as usize).or_default().insert(update.offset().0.cast_unsigned());
     }

@@ -57,3 +57,25 @@ pub(super) fn the_index_outlives_transactions_elections_and_the_cleaner(cluster:
     wait_until("the cleaner has run", || cluster.consume("indexed", 0).lines().count() == 6);
     ["key 0", "active"].into_iter().for_each(|key| searched.check(key));
 }
+
+pub(super) fn a_cached_value_is_gone_when_the_cleaner_has_removed_its_tombstone(cluster: &Cluster) {
+    let eager =
+        ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01", "segment.ms=1", "delete.retention.ms=0"];
+    cluster.run("create", &[&["forgetful", "1"], &eager[..]].concat());
+    cluster.produce("forgetful", 0, "deleted:old\nkept:old\n");
+    let scratch = tempfile::tempdir().unwrap();
+    let cat = |path: &str| {
+        let options = format!("cache_dir=$PWD/{},cluster_timeout=1m", path.replace('/', "-"));
+        bash(scratch.path(), &format!("topicfs cat -o {options} {} forgetful/{path}", cluster.source()))
+    };
+    assert_eq!([cat("table").1, cat("by-key/deleted").1], ["old\nold\n", "old"]);
+    let tombstone = format!("echo deleted: | kcat -P -Z -K : -b {} -t forgetful", cluster.boot());
+    assert_eq!(bash(scratch.path(), &tombstone).0, 0);
+    wait_until("the cleaner has removed the tombstone", || {
+        // Each pass needs a new segment.
+        cluster.produce("forgetful", 0, "active:new\n");
+        !cluster.consume_as("forgetful", 0, "%k\n").contains("deleted")
+    });
+    assert_eq!(cat("table"), (0, "old\nnew\n".to_owned(), String::new()));
+    assert_eq!(cat("by-key/deleted").0, 1);
+}

@@ -158,6 +158,13 @@ impl State {
         requested: &FetchPartition,
         room: &mut Room,
     ) -> Result<PartitionData, i16> {
+        let broker = match self.follower {
+            Some(follower) if follower == broker => self.logs[requested.partition as usize].leader,
+            Some(follower) => {
+                return Ok(PartitionData::default().with_preferred_read_replica((follower as i32).into()));
+            }
+            None => broker,
+        };
         let log = self.log_for(ApiKey::Fetch, broker, requested.partition, requested.current_leader_epoch)?;
         let data = PartitionData::default()
             .with_log_start_offset(log.start)

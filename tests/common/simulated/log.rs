@@ -40,7 +40,9 @@ pub(super) struct Batch {
 impl Batch {
     pub(super) fn new(plan: Plan, epoch: i32) -> Self {
         let mut bytes = batches::encode(&plan).remove(0).bytes;
-        bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
+        if plan.magic == 2 {
+            bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
+        }
         Self { plan, epoch, bytes, was_damaged: false }
     }
 }

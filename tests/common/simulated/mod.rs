@@ -64,6 +64,8 @@ pub struct State {
     pub change: Option<(usize, Change)>,
     /// With a value, the cluster has a group, which so many more listings miss.
     pub handover: Option<usize>,
+    /// The leaders name this broker for all fetches, as they do for a client with `client.rack`.
+    pub follower: Option<usize>,
     /// Each answer takes so long.
     pub round_trip: Duration,
     is_computed: bool,
@@ -100,6 +102,7 @@ impl SimulatedCluster {
             retention: None,
             change: None,
             handover: None,
+            follower: None,
             round_trip: Duration::ZERO,
             is_computed: false,
             writes: Writes::default(),

@@ -1,7 +1,6 @@
 //! Reads the logs of a table, and goes on to later ends while the cleaner overtakes it.
 
 use std::ops::Range;
-use std::time::Instant;
 
 use roaring::RoaringTreemap;
 
@@ -24,7 +23,6 @@ impl Table {
         lanes: Range<usize>,
         findings: &mut Vec<Findings>,
     ) -> Result<Vec<Scanned>, ViewError> {
-        let begun = Instant::now();
         let partition = |lane: usize| &self.ranges[lane].0.partition;
         let continuities = Vec::from_iter(lanes.clone().map(|lane| Continuity::new(partition(lane))));
         let requested = Vec::from_iter(lanes.clone().map(|lane| (lane, self.ranges[lane].1.clone())));
@@ -34,11 +32,10 @@ impl Table {
         if self.time.is_none() && (scan.retention == Retention::Skipped || is_fetched) {
             self.catch_up(scan, &lanes, findings)?;
         }
-        let scanned = lanes.zip(continuities).map(|(lane, continuity)| {
-            let Findings { offsets, last_removed, .. } = &findings[lane];
-            let may_be_cached = partition(lane).makes_segments();
-            let time_if_compacted = (last_removed.is_some() && may_be_cached).then(|| begun.elapsed());
-            Scanned { rows: RoaringTreemap::new(), offsets: offsets.clone(), continuity, time_if_compacted }
+        let scanned = lanes.zip(continuities).map(|(lane, continuity)| Scanned {
+            rows: RoaringTreemap::new(),
+            offsets: findings[lane].offsets.clone(),
+            continuity,
         });
         Ok(scanned.collect())
     }
@@ -58,10 +55,7 @@ impl Table {
         let mut findings = Vec::new();
         crew.each(
             ranges,
-            |(lane, offsets)| {
-                let found = scan.partition(*lane as u32, &self.ranges[*lane].0, offsets)?;
-                self.renew_cached(scan, *lane, &found).map(|()| found)
-            },
+            |(lane, offsets)| scan.partition(*lane as u32, &self.ranges[*lane].0, offsets),
             |found| found.map(|found| findings.push(found)),
         )?;
         Ok(findings)

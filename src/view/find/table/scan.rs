@@ -1,10 +1,11 @@
 //! Reads the keys of a table's partitions, and finds out whether a log still has all records of an earlier time.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use parking_lot::Mutex;
+use roaring::RoaringTreemap;
 
 use crate::decode::KeyVersions;
 use crate::format::batch::{Decoder, Header};
@@ -20,14 +21,17 @@ use crate::view::scope::Isolation;
 /// A thread hands its updates over when it has this many.
 const STEP_RECORDS: usize = 1 << 16;
 
+/// Some offsets of each lane.
+pub(super) type ByLane = BTreeMap<usize, RoaringTreemap>;
+
 pub(super) struct Scan {
     pub(super) updates: Mutex<Updates>,
     pub(super) retention: Retention,
     pub(super) seed: u64,
     pub(super) isolation: Isolation,
     pub(super) time: Option<Timestamp>,
-    /// When the table's first partition had its turn.
-    pub(super) begun: SystemTime,
+    /// The records that are cached, but that the cluster no longer has.
+    pub(super) removed: ByLane,
 }
 
 /// Whether a scan fails or goes on when the log start offset moves past its position.
@@ -43,8 +47,6 @@ pub(super) enum Retention {
 pub(super) struct Findings {
     /// The scan has missed no record of these offsets. It may have missed the tombstones of earlier ones.
     pub(super) offsets: Range<Offset>,
-    /// The last offset whose record compaction has removed.
-    pub(super) last_removed: Option<Offset>,
     /// Whether records are gone for which the log may have newer ones after the offsets.
     pub(super) needs_later_end: bool,
     pub(super) keyless: u64,
@@ -60,6 +62,8 @@ struct History {
     next: i64,
     /// The offset behind the last removed record.
     removed_end: Option<i64>,
+    /// See [`Scan::removed`].
+    removed: RoaringTreemap,
     /// The offset after the last one that retention has deleted before its turn.
     deleted_end: Option<Offset>,
     /// The offset behind the last record before the time, and that of the first record which isn't before it.
@@ -78,7 +82,9 @@ impl Scan {
     ) -> Result<Findings, ViewError> {
         let snapshot = view.snapshot(self.isolation)?;
         let mut cursor = Cursor::new(view.clone(), offsets.clone());
-        let mut history = History { next: offsets.start.0, early_end: offsets.start.0, ..History::default() };
+        let removed = self.removed.get(&(lane as usize)).cloned().unwrap_or_default();
+        let mut history =
+            History { next: offsets.start.0, early_end: offsets.start.0, removed, ..History::default() };
         let mut decoder = Decoder::default();
         let mut found = Vec::new();
         let mut stop = Stop::Enough;
@@ -104,6 +110,12 @@ impl Scan {
                 .map_err(|error| index_error(&view.partition, error))?;
         }
         history.skip_to(offsets.end.0);
+        // A table at a time doesn't go on to a later end, but the cleaner may have used the records there.
+        let may_be_overtaken =
+            self.time.is_some() && history.removed_end.is_some() && view.partition.has_running_broker();
+        if may_be_overtaken && view.snapshot(self.isolation)?.end()? > offsets.end {
+            history.first_late.get_or_insert(offsets.end.0);
+        }
         Ok(self.conclude(history, view, offsets))
     }
 
@@ -125,11 +137,9 @@ impl Scan {
 
     fn conclude(&self, history: History, view: &PartitionView, requested: &Range<Offset>) -> Findings {
         let start = history.deleted_end.unwrap_or(requested.start);
-        let last_removed = history.removed_end.map(|end| Offset(end - 1));
         Findings {
             offsets: start..requested.end,
-            last_removed,
-            needs_later_end: last_removed.is_some() || history.deleted_end.is_some(),
+            needs_later_end: history.removed_end.is_some() || history.deleted_end.is_some(),
             keyless: history.keyless,
             doubt: self.time.and_then(|_| history.doubt(view, start)),
             key_versions: history.key_versions,
@@ -153,8 +163,13 @@ impl Scan {
             }
             history.early_end = history.next;
             history.key_versions.add(&record);
+            let mut value = record.value;
+            if history.removed.contains(record.offset.0.cast_unsigned()) {
+                // The key is deleted, unless a later record has replaced this one.
+                (value, history.removed_end) = (None, Some(history.next));
+            }
             match record.key {
-                Some(key) => found.push(Update::new(self.seed, lane, record.offset, key, record.value)),
+                Some(key) => found.push(Update::new(self.seed, lane, record.offset, key, value)),
                 None => history.keyless += 1,
             }
         }
@@ -168,7 +183,6 @@ impl Findings {
             self.offsets.start = later.offsets.start;
         }
         self.offsets.end = later.offsets.end;
-        self.last_removed = later.last_removed.or(self.last_removed);
         self.needs_later_end = later.needs_later_end;
         self.keyless += later.keyless;
         self.key_versions.extend(&later.key_versions);
