@@ -145,6 +145,11 @@ impl Cluster {
         self.shared.context.is_near.load(Ordering::Relaxed)
     }
 
+    /// Whether a broker before Kafka 3.1 has answered. Its cleaner may remove a tombstone in the pass after its values (KAFKA-4545).
+    pub(crate) fn has_old_cleaner(&self) -> bool {
+        self.shared.context.has_old_cleaner.load(Ordering::Relaxed)
+    }
+
     pub(super) fn hides_groups(&self) -> &Mutex<Option<(Instant, bool)>> {
         &self.shared.hides_groups
     }

@@ -5,6 +5,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{
@@ -43,6 +44,8 @@ const LONGEST_MUTE: Duration = Duration::from_secs(600);
 
 /// The code of an `ApiVersions` answer in version 0 to a client that speaks a newer one.
 const UNSUPPORTED_VERSION: i16 = 35;
+/// The version of `Fetch` that came with Kafka 3.1.
+const FETCH_OF_3_1: i16 = 13;
 
 #[derive(Debug)]
 pub(super) struct Connection {
@@ -341,6 +344,8 @@ impl Connection {
         }
         let versions = answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
         self.versions = versions.collect();
+        let is_old = self.versions.get(&FetchRequest::KEY).is_some_and(|(_, newest)| *newest < FETCH_OF_3_1);
+        self.context.has_old_cleaner.fetch_or(is_old, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -23,6 +23,8 @@ pub(super) struct Context {
     pub(super) traffic: Mutex<Traffic>,
     /// Whether a broker has answered within [`NEAR_ROUND_TRIP`].
     pub(super) is_near: AtomicBool,
+    /// See [`Cluster::has_old_cleaner`](super::Cluster::has_old_cleaner).
+    pub(super) has_old_cleaner: AtomicBool,
     /// The id in the first answer that had one.
     cluster_id: OnceLock<String>,
     /// The [`uptime`] at which a connection was last found dead.
@@ -37,6 +39,7 @@ impl Context {
             settings,
             traffic: Mutex::default(),
             is_near: AtomicBool::new(false),
+            has_old_cleaner: AtomicBool::new(false),
             cluster_id: OnceLock::new(),
             found_dead: Mutex::default(),
             connected: Mutex::default(),

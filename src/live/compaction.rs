@@ -39,7 +39,7 @@ pub(super) struct Rechecked {
 }
 
 impl Sighting {
-    /// Whether a run may have a value whose tombstone is among the missing offsets. `tombstone_time` returns `delete.retention.ms`.
+    /// Whether a run may have a value whose tombstone is among the missing offsets. A tombstone outlives its values by `tombstone_time`.
     pub(super) fn doubts(&self, run: &Run, tombstone_time: impl FnOnce() -> Duration) -> bool {
         let age = self.time.duration_since(run.fetched).unwrap_or_default();
         run.from <= self.last_missing

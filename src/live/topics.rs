@@ -21,6 +21,8 @@ use crate::units::{PartitionId, TopicPartition};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the records of a compacted topic are believed. Brokers look for logs to clean every 15 s, and find one less often.
 const CLEANER_INTERVAL: Duration = Duration::from_secs(60);
+/// The time that one pass of the cleaner may take. `delete.retention.ms` counts from its beginning, but the values may stay until its end.
+const CLEANER_PASS: Duration = Duration::from_secs(3600);
 /// How long a topic's configuration is believed, and how long a request for it may take.
 const POLICY_AGE: Duration = Duration::from_secs(300);
 const POLICY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -175,9 +177,9 @@ impl ClusterTopic {
         is_older_than_a_cleaning(fetched) && self.policy(cluster).may_compact
     }
 
-    /// Returns `delete.retention.ms`: how long a tombstone outlives its values. It is 0 if it is unknown.
+    /// Returns how long a tombstone is sure to outlive its values. That is 0 if `delete.retention.ms` is unknown, or may not be obeyed.
     pub(super) fn tombstone_time(&self, cluster: &Cluster) -> Duration {
-        self.policy(cluster).tombstone_time
+        if cluster.has_old_cleaner() { Duration::ZERO } else { self.policy(cluster).tombstone_time }
     }
 
     fn policy(&self, cluster: &Cluster) -> Policy {
@@ -185,10 +187,15 @@ impl ClusterTopic {
         let request = || {
             let configs = cluster.with_timeout(POLICY_TIMEOUT).configs(&self.name).unwrap_or_default();
             let value = |name| configs.iter().find(|config| config.name == name)?.value.as_deref();
-            let tombstone_ms = value("delete.retention.ms").and_then(|ms| ms.parse().ok());
+            // Message sets have no place for the time at which a tombstone expires.
+            let has_message_sets =
+                value("message.format.version").is_some_and(|version| version.starts_with("0."));
+            let tombstone_ms =
+                value("delete.retention.ms").filter(|_| !has_message_sets).and_then(|ms| ms.parse().ok());
+            let configured = Duration::from_millis(tombstone_ms.unwrap_or(0));
             Policy {
                 may_compact: value("cleanup.policy").is_none_or(|policy| policy.contains("compact")),
-                tombstone_time: Duration::from_millis(tombstone_ms.unwrap_or(0)),
+                tombstone_time: configured.saturating_sub(CLEANER_PASS.max(configured / 2)),
                 requested: Instant::now(),
             }
         };

@@ -209,6 +209,24 @@ fn a_command_shows_no_deleted_value_that_an_earlier_one_has_cached() {
 }
 
 #[test]
+fn a_time_for_tombstones_is_not_trusted_where_the_cleaner_may_be_quicker() {
+    for (ms, format, newest_fetch) in
+        [("3600000", "3.0", 13), ("86400000", "0.10.2", 13), ("86400000", "3.0", 12)]
+    {
+        let (cluster, directory) = (two_keys(), tempfile::tempdir().unwrap());
+        cluster.with(|state| {
+            state.configs =
+                vec![("delete.retention.ms", ms.to_owned()), ("message.format.version", format.to_owned())];
+            state.newest_fetch = newest_fetch;
+        });
+        let script = format!("topicfs cat -o cache_dir=$PWD/cache {} t/table", cluster.spec());
+        assert_eq!(bash(directory.path(), &script).1, "0 0 \n0 1 \n");
+        cluster.with(|state| lose_tombstone(&mut state.logs[0]));
+        assert_eq!(bash(directory.path(), &script).1, "0 1 \n0 3 \n", "{ms}, {format}, {newest_fetch}");
+    }
+}
+
+#[test]
 fn a_mount_shows_no_deleted_value_and_leaves_its_open_files_as_they_are() {
     let cluster = two_keys();
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };

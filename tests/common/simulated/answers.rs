@@ -26,9 +26,9 @@ pub(super) fn topic() -> TopicName {
     TopicName("t".into())
 }
 
-pub(super) fn api_versions() -> ApiVersionsResponse {
+pub(super) fn api_versions(newest_fetch: i16) -> ApiVersionsResponse {
     versions(&[
-        (ApiKey::Fetch, 12, 12),
+        (ApiKey::Fetch, 12, newest_fetch),
         (ApiKey::ListOffsets, 7, 10),
         (ApiKey::Metadata, 10, 12),
         (ApiKey::ApiVersions, 0, 3),

@@ -66,6 +66,8 @@ pub struct State {
     pub handover: Option<usize>,
     /// The leaders name this broker for all fetches, as they do for a client with `client.rack`.
     pub follower: Option<usize>,
+    /// The newest version of `Fetch` that the brokers offer. 13 came with Kafka 3.1.
+    pub newest_fetch: i16,
     /// Each answer takes so long.
     pub round_trip: Duration,
     is_computed: bool,
@@ -103,6 +105,7 @@ impl SimulatedCluster {
             change: None,
             handover: None,
             follower: None,
+            newest_fetch: 13,
             round_trip: Duration::ZERO,
             is_computed: false,
             writes: Writes::default(),
@@ -184,7 +187,7 @@ impl Shared {
             change(&mut state.logs);
         }
         let body = match request.api {
-            ApiKey::ApiVersions => request.encode(&answers::api_versions()),
+            ApiKey::ApiVersions => request.encode(&answers::api_versions(state.newest_fetch)),
             ApiKey::Metadata => request.encode(&state.metadata(&request.decode())),
             ApiKey::Fetch => {
                 state.traffic.fetches += 1;
