@@ -1,8 +1,7 @@
-//! Tracks how far a partition was compacted, and so which runs may have a value whose tombstone is gone.
+//! Tracks the gaps that a partition has shown, and so which runs may have a value whose tombstone is gone.
 //!
-//! The cleaner removes a value in one pass, and its tombstone in a later one. So a missing offset proves that the values of all
-//! tombstones up to it were gone when it was fetched. A run that was fetched later has none of them. An earlier run may, and so may a
-//! run of another replica, since each replica compacts by itself.
+//! The cleaner removes a value in one pass, and its tombstone in a later one. So a run that was fetched after the last gap has no such
+//! value. An earlier run may, and so may a run of another replica, since each replica compacts by itself.
 
 use std::time::{Duration, SystemTime};
 
@@ -12,7 +11,7 @@ use crate::live::runs::{Replica, Run};
 use crate::log::keys::Ranges;
 use crate::units::Offset;
 
-/// The proof that a replica's cleaner had passed an offset at a time.
+/// An offset that a replica lacked at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Sighting {
     pub(super) last_missing: Offset,
@@ -23,7 +22,7 @@ pub(super) struct Sighting {
 /// All that is known of the compaction of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Compaction {
-    /// The first sighting of the highest missing offset.
+    /// Has the highest offset and the latest time of all sightings. A high gap may come from a repair, so it doesn't excuse lower ones.
     pub(super) sighting: Option<Sighting>,
     /// The records that have replaced the missing ones lie below this offset.
     pub(super) log_end: Offset,
@@ -50,14 +49,19 @@ impl Sighting {
 impl Compaction {
     /// Notes a missing offset, and the end that the log had then.
     pub(super) fn note(&mut self, new: Sighting, log_end: Offset) {
-        if self.sighting.is_none_or(|old| old.replica != new.replica || old.last_missing < new.last_missing) {
-            self.sighting = Some(new);
+        let old = self.sighting.filter(|old| old.replica == new.replica).unwrap_or(new);
+        let both = Sighting {
+            last_missing: old.last_missing.max(new.last_missing),
+            time: old.time.max(new.time),
+            ..new
+        };
+        if self.sighting.replace(both) != Some(both) {
             self.rechecked = Rechecked::default();
         }
         self.log_end = self.log_end.max(log_end);
     }
 
-    /// Notes that the log has other records from `offset` on. Their missing offsets are new sightings.
+    /// Notes that the log has other records from `offset` on.
     pub(super) fn truncate(&mut self, offset: Offset) {
         if let Some(sighting) = &mut self.sighting {
             sighting.last_missing = sighting.last_missing.min(offset.plus(-1));

@@ -240,6 +240,23 @@ fn a_mount_shows_no_deleted_value_and_leaves_its_open_files_as_they_are() {
     assert_eq!(std::io::read_to_string(open).unwrap(), "0 0 \n0 1 \n");
 }
 
+#[test]
+fn a_gap_that_no_cleaner_has_made_does_not_hide_a_later_cleaning() {
+    let cluster = two_keys();
+    cluster.with(|state| {
+        state.fetch_max_bytes = 1;
+        state.logs[0].append(vec![ShownRecord { value: None, ..record(0, 2, 0).with_key("deleted") }]);
+        for offset in [3, 10] {
+            state.logs[0].append(vec![record(0, offset, 0).with_key("new")]);
+        }
+    });
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let read = |path: &str| std::fs::read_to_string(mounted.path(path)).unwrap();
+    assert_eq!([read("t/0/by-offset/4..11.txt"), read("t/0/by-offset/0")], ["0 10 \n", "0 0 "]);
+    cluster.with(|state| state.logs[0].compact(|record| [0, 2].contains(&record.offset)));
+    assert_eq!(read("t/table"), "0 1 \n0 10 \n");
+}
+
 /// Returns the log of [`lose_tombstone`] before its cleaning, as a new leader has it.
 fn uncleaned_replica() -> Log {
     let mut replica = two_keys().with(|state| state.logs.remove(0));

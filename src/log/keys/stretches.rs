@@ -80,7 +80,9 @@ pub(super) fn confirm_all(all: &mut [Located<'_>], max_age: Duration) -> Result<
         }
     }
     for (confirmation, one) in due {
-        if let Some((history, last_missing)) = one.partition.history().zip(one.stretches.last_missing()) {
+        // The source knows of the gaps in later stretches, since it has fetched them.
+        let loaded = one.stretches.last_missing().filter(|_| one.stretches.confirmed.is_none());
+        if let Some((history, last_missing)) = one.partition.history().zip(loaded) {
             history.note_missing(one.partition, last_missing);
         }
         one.stretches.confirmed = Some(confirmation);
