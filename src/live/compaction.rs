@@ -22,7 +22,7 @@ pub(super) struct Sighting {
 /// All that is known of the compaction of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Compaction {
-    /// Has the highest offset and the latest time of all sightings. A high gap may come from a repair, so it doesn't excuse lower ones.
+    /// The highest missing offset, with the time at which any gap was last fetched. A high gap may come from `salvage`, so lower gaps count too.
     pub(super) sighting: Option<Sighting>,
     /// The records that have replaced the missing ones lie below this offset.
     pub(super) log_end: Offset,
@@ -32,8 +32,9 @@ pub(super) struct Compaction {
 /// The answers of a broker that was asked after the sighting.
 #[derive(Debug, Default)]
 pub(super) struct Rechecked {
+    /// The offsets that the answers cover.
     pub(super) offsets: Ranges,
-    /// Those of the offsets that had a record.
+    /// The offsets for which the broker has sent a record.
     pub(super) present: RoaringTreemap,
 }
 

@@ -68,7 +68,7 @@ impl Shared {
         Doubts { partition, sighting, open, removed }
     }
 
-    /// Returns those of the offsets whose runs are in doubt. A run that the cache has lost is not, since its next reader fetches it again.
+    /// Returns the offsets that lie in runs in doubt. A run that the cache has lost is not, since its next reader fetches it again.
     fn in_doubted_runs(
         &self,
         partition: &ClusterPartition,
@@ -143,6 +143,8 @@ impl Shared {
         let mut state = at.partition.state.lock();
         let Some(bounds) = at.bounds_in(&state) else { return Ok(()) };
         doubts.close_below(checked.offsets.end, &present);
+        // Another follower may have answered, and may still have a value that the first one has removed.
+        state.sender = Some((at.term, sender.0));
         // A newer record may have replaced a removed one, so the caller needs the end that the log has now.
         self.take_offsets(&at.partition, &mut state, bounds, fetched, sender);
         let compaction = &mut state.compaction;

@@ -177,7 +177,9 @@ impl ClusterTopic {
         is_older_than_a_cleaning(fetched) && self.policy(cluster).may_compact
     }
 
-    /// Returns how long a tombstone is sure to outlive its values. That is 0 if `delete.retention.ms` is unknown, or may not be obeyed.
+    /// Returns the least time between the removal of a key's values and that of its tombstone.
+    ///
+    /// It is 0 if the user may not read `delete.retention.ms`, before Kafka 3.1, and for message sets (KAFKA-4545).
     pub(super) fn tombstone_time(&self, cluster: &Cluster) -> Duration {
         if cluster.has_old_cleaner() { Duration::ZERO } else { self.policy(cluster).tombstone_time }
     }

@@ -135,6 +135,9 @@ fn a_key_has_the_value_of_one_state_of_its_log() {
                 let directory =
                     [format!("t/{partition}"), format!("t/{partition}@committed"), "t".to_owned()];
                 let path = format!("{}/by-key/{key}", directory[seed as usize / 3 % 3]);
+                // The history comes first, since the cleaner may overtake its search too.
+                let history = (seed % 2 == 1).then(|| value_in(&fs, &format!("{path}.txt")));
+                assert!(history != Some(None) || values.contains(&None), "seed {seed}: {path}.txt");
                 assert!(values.contains(&value_in(&fs, &path)), "seed {seed}: {path}");
             }
         }
@@ -313,6 +316,22 @@ fn a_mount_that_keeps_the_gaps_of_another_replica_warns_until_its_files_are_clos
 }
 
 #[test]
+fn a_table_warns_if_another_follower_answers_for_its_cached_values() {
+    let cluster = two_keys();
+    cluster.with(|state| state.follower = Some(1));
+    let Some(mounted) = Mounted::with(cluster.spec(), "client_property=client.rack=a") else { return };
+    let read = |path: &str| std::fs::read_to_string(mounted.path(path)).unwrap_or_default();
+    assert_eq!(read("t/0/log"), "0 0 \n0 1 \n");
+    cluster.with(|state| lose_tombstone(&mut state.logs[0]));
+    wait_until("the gap is fetched", || read("t/0/by-offset/2..4.txt") == "0 3 \n");
+    let mut replica = uncleaned_replica();
+    (replica.leader, replica.epoch) = (0, 0);
+    cluster.with(|state| (state.logs[0], state.follower) = (replica, Some(2)));
+    let table = read("t/table");
+    assert!(table == "0 1 \n0 3 \n" || mounted.log().contains("another broker has taken over"), "{table}");
+}
+
+#[test]
 fn a_look_up_that_meets_an_election_does_not_trust_the_gaps_in_its_index() {
     let (cluster, directory) = (two_keys(), tempfile::tempdir().unwrap());
     let index = format!("topicfs cat -o cache_dir=$PWD {} t/by-key/none", cluster.spec());
@@ -340,7 +359,7 @@ fn compacted(partitions: usize) -> SimulatedCluster {
 }
 
 #[test]
-fn only_a_user_who_may_not_read_the_time_of_tombstones_downloads_a_table_twice() {
+fn a_table_is_downloaded_once_with_the_defaults_and_at_most_twice_with_read_alone() {
     for (is_readable, most_percent) in [(true, 100), (false, 200)] {
         let (cluster, directory) = (compacted(PARTITIONS), tempfile::tempdir().unwrap());
         let size = cluster.with(|state| {

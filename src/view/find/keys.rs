@@ -224,15 +224,16 @@ impl Snapshot {
             (Arc::<[u8]>::from(record.key.unwrap_or_default()), record.offset.next())
         })?;
         let Some((key, end)) = latest else { return Ok(None) };
-        let start = self.with_keys(wanted.index(), |snapshot, entries| {
+        // If the cleaner has overtaken the search, this snapshot doesn't know the transactions of the later records.
+        let later = (end > self.bound()).then(|| self.view().snapshot(self.isolation())).transpose()?;
+        let start = later.as_ref().unwrap_or(self).with_keys(wanted.index(), |snapshot, entries| {
             snapshot.check_keys_from(ALL_OFFSETS.start, entries)?;
             let bounds = Bounds { end, ..snapshot.bounds()? };
             let firsts =
                 wanted.hashes().into_iter().map(|hash| snapshot.first(entries, bounds, hash, wanted));
             Ok(firsts.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().min())
         })?;
-        // The latest record may lie beyond this snapshot, if the cleaner has overtaken it.
-        Ok(Some(KeyRange { key, offsets: start.unwrap_or(end.plus(-1))..end }))
+        Ok(start.map(|start| KeyRange { key, offsets: start..end }))
     }
 
     /// Returns the offset and the key's bytes of a value that no later record with the same bytes replaces.
