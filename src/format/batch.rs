@@ -185,13 +185,6 @@ impl Header {
         !self.has_delete_horizon && self.record_count.is_some_and(is_full)
     }
 
-    /// Whether offsets are missing in the batch, or between the start of `wanted` and the batch. A message set doesn't tell.
-    pub(crate) fn lacks_offsets(&self, wanted: std::ops::Range<Offset>) -> bool {
-        let Some((first, count)) = self.base_offset.zip(self.record_count) else { return false };
-        let is_thinned = first.plus(count.into()) <= self.last_offset;
-        first.min(wanted.end) > wanted.start || first < wanted.end && is_thinned
-    }
-
     /// The first offset if the header has it. For a compressed message set this is the last offset: the first
     /// one is inside the compressed data.
     pub const fn first_known(&self) -> Offset {
@@ -347,25 +340,6 @@ impl<'a> Batch<'a> {
         let first = records.next().and_then(Result::ok).map(|record| record.offset);
         let bad = records.bad_messages().map(|bad| bad.offset);
         first.into_iter().chain(bad).min()
-    }
-
-    /// Returns the last offset that has no record, in the batch or between `expected` and the batch. A header doesn't tell which of its
-    /// offsets that is, so the batch's last offset stands in. A compressed message set is decompressed.
-    pub(crate) fn last_missing(
-        &self,
-        expected: Offset,
-        decoder: &mut Decoder,
-        limits: &Limits,
-    ) -> Option<Offset> {
-        let Header { base_offset, record_count, last_offset, .. } = self.header;
-        let (first, count) = base_offset.zip(record_count.map(i64::from)).or_else(|| {
-            let mut records = self.readable_records(decoder, limits).ok()?.map_while(Result::ok);
-            Some((records.next()?.offset, i64::try_from(records.count()).ok()?.checked_add(1)?))
-        })?;
-        if first.plus(count) <= last_offset {
-            return Some(last_offset);
-        }
-        (first > expected).then(|| first.plus(-1))
     }
 
     /// An estimate of the decoder memory that [`Self::records`] takes at most, made without decompressing; 0

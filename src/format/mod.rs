@@ -10,6 +10,7 @@
 //! | `new_batch` | a complete batch that has no place in a log yet |
 //! | `key_hash` | the partition of a key |
 //! | [`batch_rewriter`] | writes a batch again with fewer records, for compaction |
+//! | `occupancy` | the offsets of a batch that compaction has left |
 //! | `flat` | batches without the state of the cluster that has written them |
 //! | `recut` | compares and shortens batches by their records |
 //! | [`message_set`] | the differences of magic 0 and 1 (before KIP-98) |
@@ -59,6 +60,7 @@ pub mod message_set;
 pub mod metadata_record;
 pub mod names;
 pub mod node_record;
+pub(crate) mod occupancy;
 pub mod partition_metadata;
 pub mod properties;
 pub mod record;

@@ -7,50 +7,57 @@ use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::options::Options;
 use crate::fs::options::topic_options::CONFIGS;
+use crate::log::cleaner::Cleaner;
 use crate::log::metadata::TopicInCluster;
 use crate::log::notes::{Description, SavedConfigs};
+use crate::units::PartitionId;
 
+#[derive(Default)]
 pub(super) struct Descriptions {
     /// In the order of the topics.
     pub(super) all: Vec<Description>,
+    /// In the same order. They need settings that a description doesn't keep.
+    pub(super) cleaners: Vec<Cleaner>,
     /// The reason why a live cluster has not told some configurations, unless a right is missing.
     pub(super) failure: Option<ClientError>,
+}
+
+impl Descriptions {
+    fn add(&mut self, partitions: PartitionId, replicas: Option<usize>, known: Option<TopicInCluster>) {
+        self.cleaners.push(Cleaner::new(|name| Some(&known.as_ref()?.configs.get(name)?.0)));
+        self.all.push(Description { partitions, replicas, configs: known.map(SavedConfigs::of) });
+    }
 }
 
 /// A live cluster is asked once for all topics.
 pub(super) fn describe(fs: &Fs, topics: &[&str]) -> Descriptions {
     let call = fs.call();
+    let mut found = Descriptions::default();
     let Some(cluster) = fs.source.services().brokers else {
-        let in_files = |topic: &&str| {
-            let known = call.tree().described(&fs.cluster, topic);
+        for topic in topics {
+            let known = Some(call.tree().described(&fs.cluster, topic)).filter(|known| known.id.is_some());
             let noted = || call.tree().numbered(topic).next()?.noted(|note| note.description.replicas);
-            Description {
-                partitions: gaps::partition_count(&call, topic),
-                replicas: fs.cluster.now().replicas(topic, 0).or_else(noted),
-                configs: known.id.is_some().then(|| SavedConfigs::of(known)),
-            }
-        };
-        return Descriptions { all: topics.iter().map(in_files).collect(), failure: None };
+            let replicas = fs.cluster.now().replicas(topic, 0).or_else(noted);
+            found.add(gaps::partition_count(&call, topic), replicas, known);
+        }
+        return found;
     };
     let metadata = cluster.last_metadata();
     let mut errors = Vec::new();
     let mut answers = cluster.configs_of_all(topics).map_err(|error| errors.push(error)).unwrap_or_default();
-    let reported = |topic: &&str| {
+    for topic in topics {
         let configs =
             answers.remove(*topic).and_then(|answer| answer.map_err(|error| errors.push(error)).ok());
-        Description {
-            partitions: gaps::partition_count(&call, topic),
-            // A partition that is being moved has more replicas for a while.
-            replicas: metadata
-                .topic(topic)
-                .and_then(|topic| topic.partitions.iter().map(|one| one.replicas.len()).min()),
-            configs: configs.map(|configs| SavedConfigs::of(TopicInCluster::reported(None, configs))),
-        }
-    };
-    let all = topics.iter().map(reported).collect();
+        // A partition that is being moved has more replicas for a while.
+        let replicas = metadata
+            .topic(topic)
+            .and_then(|topic| topic.partitions.iter().map(|one| one.replicas.len()).min());
+        let known = configs.map(|configs| TopicInCluster::reported(None, configs));
+        found.add(gaps::partition_count(&call, topic), replicas, known);
+    }
     let is_failure =
         |error: &ClientError| !matches!(error.kind(), ErrorKind::NotAuthorized | ErrorKind::Unsupported);
-    Descriptions { all, failure: errors.into_iter().find(is_failure) }
+    Descriptions { failure: errors.into_iter().find(is_failure), ..found }
 }
 
 /// Returns those of Kafka's topic configurations that the user has set with `-o` or `--config`.

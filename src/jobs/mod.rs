@@ -18,6 +18,7 @@
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
 //! | `handover` | reads the groups again if their coordinators change |
 //! | `continuity` | finds out whether a log still goes on from a batch |
+//! | `tombstones` | judges whether a job may have missed a tombstone |
 //! | `destination` | opens and creates the topics that are written to |
 //! | `refused_configs` | names the settings of a topic that a cluster refuses |
 //! | `observer`, `status`, `faults` | warnings and progress; the exit status for a gap; counts the gaps that fail a job |
@@ -45,3 +46,4 @@ pub(crate) mod selection;
 pub(crate) mod splits;
 pub(crate) mod status;
 pub(crate) mod stream;
+mod tombstones;

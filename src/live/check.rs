@@ -10,6 +10,7 @@ use std::ops::Range;
 use siphasher::sip::SipHasher13;
 
 use crate::format::batch::{Batch, Decoder, Limits, Prefix};
+use crate::format::occupancy::Occupancy;
 use crate::log::source::on_demand::HEAD_LEN;
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
@@ -61,7 +62,7 @@ pub(super) struct Checked {
     pub(super) offsets: Range<Offset>,
     pub(super) last: Option<LastBatch>,
     pub(super) largest_batch: usize,
-    /// The last of the offsets that has no record, see [`Batch::last_missing`].
+    /// The last of the offsets that has no record, see [`Occupancy::last_missing`].
     pub(super) last_missing: Option<Offset>,
     /// The doubt about the bytes that follow.
     pub(super) doubt: Option<Doubt>,
@@ -145,7 +146,7 @@ pub(super) fn check(records: &[u8], expected: &Expected) -> Checked {
             }
             (_, Some((first, batch))) => {
                 let missing = |batch: Batch<'_>| {
-                    batch.last_missing(checked.offsets.end, &mut decoder, &expected.limits)
+                    Occupancy::of(&batch, &mut decoder, &expected.limits)?.last_missing(checked.offsets.end)
                 };
                 checked.last_missing = Batch::peek(entry).ok().and_then(missing).or(checked.last_missing);
                 checked.add(first, batch, expected);

@@ -13,6 +13,7 @@ use crate::format::uuid::Uuid;
 use crate::live::check::Checked;
 use crate::live::store::TopicStore;
 use crate::live::sweep::Sweep;
+use crate::log::cleaner::Cleaner;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::{Origin, PartitionInfo, PartitionList, SegmentId};
 use crate::units::{PartitionId, TopicPartition};
@@ -21,8 +22,6 @@ use crate::units::{PartitionId, TopicPartition};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the records of a compacted topic are believed. Brokers look for logs to clean every 15 s, and find one less often.
 const CLEANER_INTERVAL: Duration = Duration::from_secs(60);
-/// The time that one pass of the cleaner may take. `delete.retention.ms` counts from its beginning, but the values may stay until its end.
-const CLEANER_PASS: Duration = Duration::from_secs(3600);
 /// How long a topic's configuration is believed, and how long a request for it may take.
 const POLICY_AGE: Duration = Duration::from_secs(300);
 const POLICY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -128,11 +127,10 @@ pub(super) struct ClusterTopic {
     last_question: Mutex<Option<(Option<PartitionId>, Instant)>>,
 }
 
-/// The configuration of a topic's compaction. If the user may not read it, the worst case is assumed.
+/// The configuration of a topic's compaction.
 #[derive(Debug, Clone, Copy)]
 struct Policy {
-    may_compact: bool,
-    tombstone_time: Duration,
+    cleaner: Cleaner,
     requested: Instant,
 }
 
@@ -174,30 +172,26 @@ impl ClusterTopic {
 
     /// Whether a broker may have compacted records since they were fetched. An unknown policy may be `compact`.
     pub(super) fn may_have_compacted(&self, cluster: &Cluster, fetched: SystemTime) -> bool {
-        is_older_than_a_cleaning(fetched) && self.policy(cluster).may_compact
+        is_older_than_a_cleaning(fetched) && !self.policy(cluster).cleaner.is_off
     }
 
-    /// Returns the least time between the removal of a key's values and that of its tombstone.
-    ///
-    /// It is 0 if the user may not read `delete.retention.ms`, before Kafka 3.1, and for message sets (KAFKA-4545).
+    /// See [`Cleaner::time_after_values`]. Old brokers need no request for it.
     pub(super) fn tombstone_time(&self, cluster: &Cluster) -> Duration {
-        if cluster.has_old_cleaner() { Duration::ZERO } else { self.policy(cluster).tombstone_time }
+        if cluster.has_old_cleaner() {
+            Duration::ZERO
+        } else {
+            self.policy(cluster).cleaner.time_after_values()
+        }
     }
 
     fn policy(&self, cluster: &Cluster) -> Policy {
         let mut known = self.policy.lock();
         let request = || {
             let configs = cluster.with_timeout(POLICY_TIMEOUT).configs(&self.name).unwrap_or_default();
-            let value = |name| configs.iter().find(|config| config.name == name)?.value.as_deref();
-            // Message sets have no place for the time at which a tombstone expires.
-            let has_message_sets =
-                value("message.format.version").is_some_and(|version| version.starts_with("0."));
-            let tombstone_ms =
-                value("delete.retention.ms").filter(|_| !has_message_sets).and_then(|ms| ms.parse().ok());
-            let configured = Duration::from_millis(tombstone_ms.unwrap_or(0));
             Policy {
-                may_compact: value("cleanup.policy").is_none_or(|policy| policy.contains("compact")),
-                tombstone_time: configured.saturating_sub(CLEANER_PASS.max(configured / 2)),
+                cleaner: Cleaner::new(|name| {
+                    configs.iter().find(|config| config.name == name)?.value.as_deref()
+                }),
                 requested: Instant::now(),
             }
         };

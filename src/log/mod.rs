@@ -10,6 +10,7 @@
 //! | `backup`, `notes` | our own formats: the files of a backup; the notes of a copy |
 //! | `pattern` | the names and patterns by which users choose partitions; all commands share this matcher |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
+//! | `cleaner` | how long a broker keeps the tombstones of a topic |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
 //! | [`listed`] | caches a partition's segments in bounded memory |
 //! | [`batches`] | reads the batches of a log, past damage |
@@ -29,6 +30,7 @@
 pub mod archive;
 pub(crate) mod backup;
 pub mod batches;
+pub(crate) mod cleaner;
 pub mod derived;
 pub(crate) mod gap;
 pub mod keys;

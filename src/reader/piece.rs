@@ -70,8 +70,10 @@ pub(crate) struct Turn<T> {
     pub(crate) offsets: Range<Offset>,
     pub(crate) read_bytes: u64,
     pub(crate) last_batch: Option<LastBatch>,
-    /// Whether the log has no record or marker for some of the offsets, as after compaction.
+    /// Whether the log has no record or marker for some of the offsets, as after compaction. See [`Work::looks_for_compaction`].
     pub(crate) lacks_offsets: bool,
+    /// The records of its batches, whether they are visible or not. See the same method.
+    pub(crate) stored_records: i64,
     /// Another turn may report the same gap again. If the piece has failed, the last one says why.
     pub(crate) gaps: Vec<Gap>,
 }
@@ -192,6 +194,7 @@ impl Piece {
             read_bytes: 0,
             last_batch: None,
             lacks_offsets: false,
+            stored_records: 0,
             gaps: Vec::new(),
         };
         let _horizon = self.snapshot.partition.read_ahead_until(self.limit);
@@ -264,7 +267,12 @@ impl Piece {
         let stop =
             self.cursor.read_segment_until(until, &snapshot, W::SCHEMAS, &mut |reader, batch, position| {
                 turn.read_bytes += batch.bytes.len() as u64;
-                turn.lacks_offsets |= batch.header.lacks_offsets(expected..end);
+                if work.looks_for_compaction()
+                    && let Some(occupancy) = reader.occupancy(batch, &mut workspace.decoder)?
+                {
+                    turn.lacks_offsets |= occupancy.lacks_offsets(expected..end);
+                    turn.stored_records += if occupancy.first < end { occupancy.records } else { 0 };
+                }
                 expected = batch.header.last_offset.next();
                 let add = |workspace: &mut Workspace| {
                     if batch.header.base_offset.is_some_and(|first| first >= end) {

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use crate::format::batch::Header;
+use crate::format::batch::{Decoder, Header};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::gap::Gap;
@@ -67,8 +67,10 @@ pub(crate) fn begins_thinned(snapshot: &Snapshot, offsets: Range<Offset>) -> Res
     let mut expected = offsets.start;
     let mut is_thinned = false;
     let mut cursor = Cursor::new(snapshot.view().clone(), offsets.clone());
-    cursor.read_segment(snapshot, None, &mut |_, batch, _| {
-        is_thinned = batch.header.lacks_offsets(expected..offsets.end);
+    let mut decoder = Decoder::default();
+    cursor.read_segment(snapshot, None, &mut |reader, batch, _| {
+        let occupancy = reader.occupancy(batch, &mut decoder)?;
+        is_thinned = occupancy.is_some_and(|own| own.lacks_offsets(expected..offsets.end));
         expected = batch.header.last_offset.next();
         Ok(Taken { damage: None, is_enough: is_thinned || expected >= offsets.end })
     })?;

@@ -18,6 +18,11 @@ pub(crate) trait Work: Sync {
 
     fn order(&self) -> Order;
 
+    /// Whether the caller needs `Turn::lacks_offsets` or `Turn::stored_records`. For a compressed message set, they cost a second decompression.
+    fn looks_for_compaction(&self) -> bool {
+        false
+    }
+
     /// Begins a turn. `partitions` is the number of those that share the round.
     fn begin(&self, partitions: usize) -> Self::Output;
 

@@ -4,6 +4,7 @@ mod copy;
 mod costs;
 mod faults;
 mod history;
+mod kept_keys;
 mod lasting;
 mod model;
 mod reader;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serde_json::Value;
 use tempfile::TempDir;
 use topicfs::fs::mounted::Fs;
 
@@ -19,16 +20,20 @@ const ENDS: [usize; 2] = [200, 260];
 const BATCH_RECORDS: usize = 5;
 const KEYS: usize = 80;
 
-struct Case {
-    cluster: SimulatedCluster,
-    directory: TempDir,
+pub(super) struct Case {
+    pub(super) cluster: SimulatedCluster,
+    pub(super) directory: TempDir,
     /// By partition, all records that were ever written.
     records: Vec<Vec<ShownRecord>>,
 }
 
 impl Case {
     /// The logs grow and are cleaned when the brokers have sent a random part of them. Some users may read the configuration.
-    fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64) -> Self {
+        Self::cleaned_by(seed, clean_twice)
+    }
+
+    pub(super) fn cleaned_by(seed: u64, clean: fn(&mut Log)) -> Self {
         let numbers = &mut Numbers::new(seed);
         let cluster = SimulatedCluster::start(PARTITIONS, seed);
         let of_partition = |partition| {
@@ -49,7 +54,7 @@ impl Case {
             let change = move |logs: &mut [Log]| {
                 for (log, own) in logs.iter_mut().zip(&later) {
                     append(log, &own[ENDS[0]..]);
-                    clean_twice(log);
+                    clean(log);
                 }
             };
             state.change = Some((bytes, Box::new(change)));
@@ -66,6 +71,17 @@ impl Case {
         let is_state =
             |(rows, all): (&Vec<i64>, &Vec<ShownRecord>)| ENDS.map(|end| table(&all[..end])).contains(rows);
         offsets_in(output).iter().zip(&self.records).all(is_state)
+    }
+
+    /// Like [`Self::is_whole`], for a table with other offsets. Each value begins with its partition and its offset.
+    pub(super) fn has_values(&self, output: &str) -> bool {
+        let with_old_offset = |line: &str| {
+            let mut row: Value = serde_json::from_str(line).unwrap();
+            row["offset"] =
+                row["value"].as_str().unwrap().split(' ').nth(1).unwrap().parse::<i64>().unwrap().into();
+            row.to_string()
+        };
+        self.is_whole(&Vec::from_iter(output.lines().map(with_old_offset)).join("\n"))
     }
 
     /// Returns each key with its values in both states. The keys that get a new value come first, since the cleaner may overtake their search.
@@ -88,14 +104,19 @@ fn append(log: &mut Log, records: &[ShownRecord]) {
     records.chunks(BATCH_RECORDS).for_each(|batch| log.append(batch.to_vec()));
 }
 
-/// Leaves the latest value of each key. The last batch is the active segment.
-fn clean_twice(log: &mut Log) {
+/// Leaves the latest record of each key. The last batch is the active segment.
+pub(super) fn clean_once(log: &mut Log) {
     let active = log.end - BATCH_RECORDS as i64;
     let sealed = log.records().filter(|record| record.offset < active);
     let latest: BTreeMap<_, _> = sealed.map(|record| (record.key.clone(), record.offset)).collect();
-    log.compact(|record| {
-        record.offset < active && (latest[&record.key] > record.offset || record.value.is_none())
-    });
+    log.compact(|record| record.offset < active && latest[&record.key] > record.offset);
+}
+
+/// Removes the tombstones too.
+fn clean_twice(log: &mut Log) {
+    clean_once(log);
+    let active = log.end - BATCH_RECORDS as i64;
+    log.compact(|record| record.offset < active && record.value.is_none());
 }
 
 /// Returns `None` if the key has no value.
@@ -171,7 +192,7 @@ fn a_listing_has_the_keys_with_a_value_in_one_state_of_their_log() {
 }
 
 /// Has the keys `deleted` and `kept`.
-fn two_keys() -> SimulatedCluster {
+pub(super) fn two_keys() -> SimulatedCluster {
     let cluster = SimulatedCluster::start(1, 0);
     cluster.with(|state| {
         (0..)
@@ -182,7 +203,7 @@ fn two_keys() -> SimulatedCluster {
 }
 
 /// Continues the log of [`two_keys`] as if the tombstone of `deleted` had had the offset 2.
-fn lose_tombstone(log: &mut Log) {
+pub(super) fn lose_tombstone(log: &mut Log) {
     log.append(vec![record(0, 3, 0).with_key("new")]);
     log.compact(|record| record.offset == 0);
 }
@@ -346,7 +367,7 @@ fn a_look_up_that_meets_an_election_does_not_trust_the_gaps_in_its_index() {
 }
 
 /// Has so many partitions with three batches each, of which the first two lack a record.
-fn compacted(partitions: usize) -> SimulatedCluster {
+pub(super) fn compacted(partitions: usize) -> SimulatedCluster {
     let cluster = SimulatedCluster::start(partitions, 0);
     cluster.with(|state| {
         for (partition, log) in state.logs.iter_mut().enumerate() {

@@ -1,6 +1,7 @@
 //! Collects the batches of a turn as they are: also markers, aborted and empty ones.
 
 use crate::format::batch::{Batch, Limits};
+use crate::format::occupancy::Occupancy;
 use crate::format::recut;
 use crate::log::LogError;
 use crate::log::backup::names::SegmentName;
@@ -53,7 +54,8 @@ impl Batches {
             recut::cut(&whole, &offsets, &self.limits, &mut bytes)?;
             let part = Batch::peek(&bytes[start..]).ok()?;
             let event = event.map(|event| TxnEvent { offset: offsets.start, ..event });
-            parts.push(BatchFacts::new(&part, offsets.start, part.header.record_count?.into(), event));
+            let occupancy = Occupancy { first: offsets.start, ..Occupancy::of_header(&part.header)? };
+            parts.push(BatchFacts::new(&part, occupancy, event));
         }
         self.bytes.splice(position..position + len, bytes);
         self.facts.splice(index..=index, parts);
@@ -68,7 +70,7 @@ impl Batches {
 }
 
 impl BatchFacts {
-    fn new(batch: &Batch<'_>, first: Offset, records: i64, event: Option<TxnEvent>) -> Self {
+    fn new(batch: &Batch<'_>, occupancy: Occupancy, event: Option<TxnEvent>) -> Self {
         let header = &batch.header;
         let last = LastBatch::of(header);
         let name = SegmentName {
@@ -77,9 +79,9 @@ impl BatchFacts {
             last_epoch: last.leader_epoch,
             last_crc: last.crc,
             has_transactions: header.is_transactional,
-            ..SegmentName::empty(first)
+            ..SegmentName::empty(occupancy.first)
         };
-        Self { len: batch.bytes.len(), name, is_thinned: first.plus(records) < name.end, event }
+        Self { len: batch.bytes.len(), name, is_thinned: occupancy.is_thinned(), event }
     }
 }
 
@@ -92,6 +94,10 @@ impl Work for Collecting {
         Order::Interleaved
     }
 
+    fn looks_for_compaction(&self) -> bool {
+        true
+    }
+
     fn begin(&self, _partitions: usize) -> Batches {
         Batches::default()
     }
@@ -101,21 +107,12 @@ impl Work for Collecting {
         InBatch { reader, batch, workspace, .. }: InBatch<'_>,
         batches: &mut Batches,
     ) -> Result<Option<BatchDamage>, LogError> {
-        let header = &batch.header;
-        let (first, records) = match header.base_offset.zip(header.record_count) {
-            Some((first, count)) => (first, i64::from(count)),
-            // Only the content of a message set tells these.
-            None => reader.with_memory(batch, &mut workspace.decoder, |decoder| {
-                let records =
-                    batch.readable_records(decoder, &reader.segment.limits()).into_iter().flatten().flatten();
-                records.fold((header.last_offset, 0), |(first, count), record| {
-                    (first.min(record.offset), count + 1)
-                })
-            })?,
-        };
+        let last = batch.header.last_offset;
+        let unreadable = Occupancy { first: last, last, records: 0 };
+        let occupancy = reader.occupancy(batch, &mut workspace.decoder)?.unwrap_or(unreadable);
         batches.limits = reader.segment.limits();
         let event = TxnEvent::of(batch, &mut workspace.decoder, &batches.limits);
-        batches.facts.push(BatchFacts::new(batch, first, records, event));
+        batches.facts.push(BatchFacts::new(batch, occupancy, event));
         batches.bytes.extend_from_slice(batch.bytes);
         Ok(None)
     }

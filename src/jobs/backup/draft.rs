@@ -1,5 +1,6 @@
 //! A run while it is made.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use crate::fs::mounted::Fs;
@@ -10,6 +11,7 @@ use crate::log::backup::manifest::{Document, Keep, Run, Verdict};
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
+use crate::log::cleaner::Cleaner;
 
 /// The user's choices.
 #[derive(Debug)]
@@ -32,6 +34,8 @@ pub(super) struct DraftRun<'a> {
     pub(super) previous: Option<&'a Run>,
     /// They begin as those of the previous run.
     pub(super) topics: Topics,
+    /// Those of the topics that the run takes.
+    pub(super) cleaners: HashMap<String, Cleaner>,
     /// The documents that the run takes over.
     pub(super) inventories: Vec<Document>,
     pub(super) schemas: Option<Document>,

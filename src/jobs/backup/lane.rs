@@ -5,16 +5,19 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::batches::{BatchFacts, Batches};
 use super::leftovers::Leftovers;
 use super::segment::{OpenSegment, Publisher};
+use crate::fs::mounted::Fs;
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::cut::trail::Trail;
+use crate::jobs::tombstones::Interval;
 use crate::log::LogError;
 use crate::log::backup::inventory::{LogId, SavedSegment};
-use crate::log::backup::topics::{Log, Succession, Topic};
+use crate::log::backup::topics::{DEFAULT_TOMBSTONE_TIME, Log, Succession, Topic};
+use crate::log::cleaner::Cleaner;
 use crate::log::gap::{Cause, Deletions, Gap};
 use crate::log::notes::Loss;
 use crate::reader::piece::NO_END;
@@ -29,8 +32,7 @@ pub(super) struct Lane {
     /// The log with which the partition is taken anew.
     pub(super) empty: Log,
     pub(super) segment_bytes: u64,
-    /// `delete.retention.ms`.
-    pub(super) tombstone_time: Duration,
+    pub(super) cleaner: Cleaner,
     /// Whether Kafka Streams deletes the records that it has processed.
     pub(super) is_purged: bool,
     pub(super) precedence: Precedence,
@@ -111,9 +113,11 @@ pub(super) struct Attempt {
     pub(super) segments: Vec<SavedSegment>,
     pub(super) open: Option<OpenSegment>,
     pub(super) trail: Trail,
-    /// When this process has begun the log. `None` if it has older records.
-    begun: Option<Instant>,
+    /// When this process has begun the log, and the origin of its records. `None` if it has older ones.
+    begun: Option<(Instant, u64)>,
     has_met_compaction: bool,
+    /// Whether the current turn has met compacted offsets.
+    is_turn_compacted: bool,
     /// Losses whose end only the next batch tells.
     open_losses: Vec<Loss>,
 }
@@ -186,12 +190,12 @@ impl Lane {
         Ok(Choice { beginning: None, is_continued })
     }
 
-    pub(super) fn begin(&mut self, Choice { beginning, is_continued }: Choice, start: Offset) {
+    pub(super) fn begin(&mut self, Choice { beginning, is_continued }: Choice, start: Offset, origin: u64) {
         let is_catching_up = beginning.is_some() && self.step == Step::CatchUp;
         let begun = match &beginning {
             _ if is_catching_up => self.attempt.begun,
             Some((log, _)) if log.end > start => None,
-            _ => Some(Instant::now()),
+            _ => Some((Instant::now(), origin)),
         };
         if self.saved.is_some() && !is_continued {
             self.empty.succession = Some(Succession::Diverged);
@@ -307,9 +311,22 @@ impl Lane {
         self.note_unseen_compaction(end);
         self.precedence = self.precedence.min(Precedence::Compacted);
         self.attempt.has_met_compaction = true;
-        self.attempt
-            .begun
-            .is_some_and(|begun| self.step != Step::CatchUp || begun.elapsed() < self.tombstone_time)
+        self.attempt.is_turn_compacted = true;
+        // A stricter limit would never let the backup of a busy topic end. [`Self::take_risk`] tells the user of the rest.
+        let limit = self.cleaner.tombstone_time.unwrap_or(DEFAULT_TOMBSTONE_TIME);
+        self.attempt.begun.is_some_and(|(begun, _)| self.step != Step::CatchUp || begun.elapsed() < limit)
+    }
+
+    /// Whether earlier turns have added records to the attempt.
+    pub(super) fn has_records(&self) -> bool {
+        self.attempt.end() > self.attempt.log.start
+    }
+
+    /// Returns the reason why a tombstone may have been among the compacted offsets of the last turn.
+    pub(super) fn take_risk(&mut self, fs: &Fs) -> Option<String> {
+        let is_kept = std::mem::take(&mut self.attempt.is_turn_compacted) && self.step != Step::Anew;
+        let (begun, origin) = self.attempt.begun.filter(|_| is_kept)?;
+        Interval::in_first_pass(fs, &self.view.partition, origin, begun.elapsed())?.risk(fs, self.cleaner)
     }
 
     fn note_unseen_compaction(&mut self, end: Offset) {

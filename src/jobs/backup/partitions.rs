@@ -13,7 +13,7 @@ use crate::fs::gaps;
 use crate::jobs::observer::path_of;
 use crate::jobs::selection::some_of;
 use crate::log::backup::names::link_of;
-use crate::log::backup::topics::{DEFAULT_TOMBSTONE_TIME, Log, Succession};
+use crate::log::backup::topics::{Log, Succession};
 use crate::log::gap::Deletions;
 
 /// A segment has no offset index, so a look-up may read all of it.
@@ -105,7 +105,7 @@ impl<'a> DraftRun<'a> {
                     attempt: Attempt::of(empty.clone()),
                     empty,
                     segment_bytes,
-                    tombstone_time: topic.tombstone_time().unwrap_or(DEFAULT_TOMBSTONE_TIME),
+                    cleaner: self.cleaners.get(name).copied().unwrap_or_default(),
                     precedence: Precedence::of(name, topic),
                     max_markers,
                     is_purged: streams::is_repartition_topic(name),

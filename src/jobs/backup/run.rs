@@ -1,5 +1,6 @@
 //! The steps of a run, and its commit.
 
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,6 +73,7 @@ pub(crate) fn take(
         number,
         previous: previous.as_ref(),
         topics: topics.unwrap_or_default(),
+        cleaners: HashMap::new(),
         inventories: contents.map(|contents| contents.inventories.clone()).unwrap_or_default(),
         schemas: contents.and_then(|contents| contents.schemas.clone()),
         acls: contents.and_then(|contents| contents.acls.clone()),

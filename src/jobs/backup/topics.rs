@@ -120,6 +120,7 @@ impl DraftRun<'_> {
 
     fn save_descriptions(&mut self, taken: &[&str]) {
         let descriptions = describe(self.fs, taken);
+        self.cleaners.extend(taken.iter().map(|name| (*name).to_owned()).zip(descriptions.cleaners));
         let mut unknown = Vec::new();
         for (name, new) in taken.iter().zip(descriptions.all) {
             let saved = &mut self.topics.current.entry((*name).to_owned()).or_default().description;

@@ -14,6 +14,8 @@ use super::leftovers::Leftovers;
 use super::segment::Publisher;
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::{Observer, path_of};
+use crate::jobs::tombstones;
+use crate::jobs::tombstones::recount::{Recount, Tally};
 use crate::log::gap::{Cause, Gap};
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted, count};
@@ -44,6 +46,7 @@ pub(super) struct Waves<'a> {
     read: (u64, u64),
     /// The warnings that were given. Other partitions and later passes find their reasons again.
     warnings: BTreeSet<String>,
+    recount: Recount,
 }
 
 /// A partition before its wave.
@@ -88,6 +91,7 @@ impl<'a> Waves<'a> {
             open_bytes: 0,
             read: (256, 1),
             warnings: BTreeSet::new(),
+            recount: Recount::default(),
         }
     }
 
@@ -155,6 +159,9 @@ impl<'a> Waves<'a> {
             let wave = queue.drain(..self.size_of_wave(&queue)).collect();
             let pieces = self.begin(wave)?;
             rounds::read(self.fs, &Collecting, pieces, self)?;
+            for (topic, reason) in self.recount.settle(self.fs, self.observer) {
+                self.warn_of_tombstones(&topic, reason);
+            }
         }
         Ok(())
     }
@@ -195,10 +202,14 @@ impl<'a> Waves<'a> {
             },
         );
         let mut pieces = Vec::new();
-        for (Waiting { lane: index, mut plan, .. }, answer) in wave.into_iter().zip(answers) {
+        let partitions = Vec::from_iter(wave.iter().map(|waiting| &*waiting.plan.snapshot.partition));
+        let origins = tombstones::origins(self.fs, &partitions);
+        for ((Waiting { lane: index, mut plan, .. }, answer), origin) in
+            wave.into_iter().zip(answers).zip(origins)
+        {
             let lane = &mut self.lanes[index];
             let Ok(chosen) = answer.map_err(|error| lane.fail(error.to_string())) else { continue };
-            lane.begin(chosen, plan.offsets.start);
+            lane.begin(chosen, plan.offsets.start, origin);
             self.is_dropped[index] = false;
             plan.offsets.start = lane.attempt.log.end;
             if plan.offsets.is_empty() {
@@ -212,6 +223,14 @@ impl<'a> Waves<'a> {
             }
         }
         Ok(pieces)
+    }
+
+    fn warn_of_tombstones(&mut self, topic: &str, reason: String) {
+        let warning = tombstones::warning(topic, &reason, "this run");
+        self.recount.drop_doubts(&reason);
+        if self.warnings.insert(reason) {
+            self.observer.warn(format!("{warning}. Other topics with the same cause are not named"));
+        }
     }
 
     fn note_gaps(&mut self, lane: usize, gaps: &[Gap], end: Offset) {
@@ -228,11 +247,9 @@ impl<'a> Waves<'a> {
 impl Receiver<Batches> for Waves<'_> {
     type Error = anyhow::Error;
 
-    fn take(
-        &mut self,
-        piece: &Piece,
-        Turn { mut output, offsets, mut gaps, .. }: Turn<Batches>,
-    ) -> anyhow::Result<()> {
+    fn take(&mut self, piece: &Piece, turn: Turn<Batches>) -> anyhow::Result<()> {
+        let tally = Tally::of(&turn);
+        let Turn { mut output, offsets, mut gaps, .. } = turn;
         self.observer.advance(count(&offsets));
         self.read = (self.read.0 + output.bytes.len() as u64, self.read.1.saturating_add(count(&offsets)));
         let failure = gaps.pop_if(|_| piece.progress == Progress::Failed);
@@ -241,8 +258,10 @@ impl Receiver<Batches> for Waves<'_> {
         let open_bytes = |lane: &Lane| lane.attempt.open.as_ref().map_or(0, |open| open.draft.bytes);
         let lane = &mut self.lanes[piece.lane];
         self.open_bytes -= open_bytes(lane);
+        let had_records = lane.has_records();
         if !lane.add(&mut output, self.publisher)? {
             lane.begin_again();
+            self.recount.forget(lane.name());
             self.is_dropped[piece.lane] = true;
             return Ok(());
         }
@@ -259,6 +278,11 @@ impl Receiver<Batches> for Waves<'_> {
             Some(gap) => lane.fail(gap.to_string()),
             None if piece.is_open() => {}
             None => lane.reach(offsets.end),
+        }
+        // The batches of the first turn were all there at the same time.
+        let risk = lane.take_risk(self.fs).filter(|reason| had_records && !self.warnings.contains(reason));
+        if let Some(reason) = self.recount.add_turn(&lane.view, tally, lane.attempt.log.start, risk) {
+            self.warn_of_tombstones(&piece.snapshot.partition.name.topic, reason);
         }
         Ok(())
     }

@@ -6,8 +6,6 @@ use anyhow::bail;
 
 use super::source::Source;
 use super::state::State;
-use crate::fs::options::topic_configs::TopicConfigs;
-use crate::fs::options::topic_options::TopicChoices;
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::backup::topics::LastBatch;
@@ -17,7 +15,6 @@ use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
-use crate::write::append::now;
 
 /// Fails if a partition was truncated below the end of its copy, even if it has grown again (KIP-320).
 pub(in crate::jobs) fn check_not_truncated(
@@ -63,30 +60,4 @@ pub(in crate::jobs) fn check_not_truncated(
         Ok(())
     };
     Crew::FOR_REQUESTS.each(&begun, check, |checked| checked)
-}
-
-/// Warns if the cleaner may have removed tombstones that the copy has never seen. If the source's policy is not known, the
-/// warning waits until the copy meets compacted offsets.
-pub(super) fn warn_of_expired_tombstones(source: &Source, state: &mut State, observer: Observer<'_>) {
-    const RISK: &str = "So tombstones may have expired, and deleted keys may keep their values in the copy. A new copy would be exact";
-    if state.records() == 0 {
-        return;
-    }
-    let topic = &source.topic;
-    let policy = TopicConfigs::of(
-        &TopicChoices::default(),
-        source.fs.source.tree().described(&source.fs.cluster, topic),
-    )
-    .policy();
-    let limit = policy.delete_retention_ms;
-    if !policy.compact {
-        let warning = format!(
-            "{topic} has compacted offsets behind the last run, and its delete.retention.ms is not known. {RISK}"
-        );
-        state.run.if_compacted = Some(warning);
-    } else if state.caught_up_ms.is_none_or(|then| now().0.abs_diff(then) > limit) {
-        observer.warn(format!(
-            "{topic}: more than delete.retention.ms={limit} may have passed since the last run. {RISK}"
-        ));
-    }
 }

@@ -1,6 +1,7 @@
 //! Collects the turns of the source's partitions into loads, while the calling thread stores the load before.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 
@@ -10,12 +11,14 @@ use super::offset_map::Ranges;
 use super::packing::{Packed, Packing};
 use super::source::Source;
 use crate::jobs::observer::path_of;
+use crate::jobs::tombstones::recount::Tally;
 use crate::log::backup::topics::LastBatch;
 use crate::log::gap::Gap;
 use crate::reader::following::{self, Follower};
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::rounds::{self, Receiver};
 use crate::units::{Offset, PartitionId, Timestamp};
+use crate::view::records::partition_view::PartitionView;
 use crate::write::append::load::{Load, Packer};
 
 /// A load, and how far it leads in the source.
@@ -36,6 +39,8 @@ pub(super) struct Step {
     pub(super) records: Ranges,
     pub(super) last: Option<LastBatch>,
     pub(super) gaps: Vec<Gap>,
+    pub(super) view: Arc<PartitionView>,
+    pub(super) tally: Tally,
     /// Whether some offsets have no record, and no gap explains that.
     pub(super) is_compacted: bool,
 }
@@ -114,7 +119,8 @@ impl Receiver<Packed> for Loader<'_> {
     type Error = anyhow::Error;
 
     fn take(&mut self, piece: &Piece, turn: Turn<Packed>) -> anyhow::Result<()> {
-        let Turn { output, offsets, gaps, .. } = turn;
+        let tally = Tally::of(&turn);
+        let Turn { output, offsets, gaps, lacks_offsets, .. } = turn;
         let name = &piece.snapshot.partition.name;
         if let (Progress::Failed, Some(gap)) = (piece.progress, gaps.last()) {
             bail!("reading {}: {}", path_of(name), gap.problem.cause);
@@ -126,13 +132,15 @@ impl Receiver<Packed> for Loader<'_> {
         } else {
             self.unanswered.remove(&piece.lane);
         }
-        let is_compacted = gaps.is_empty() && output.stored_records < offsets.end.0.abs_diff(offsets.start.0);
+        let is_compacted = lacks_offsets && gaps.is_empty();
         self.next.steps.push(Step {
             id: name.partition,
             next: offsets.end,
             records: output.records,
             last: output.last,
             gaps,
+            view: piece.snapshot.view().clone(),
+            tally,
             is_compacted,
         });
         self.next.oldest = self.next.oldest.into_iter().chain(output.oldest).min();

@@ -9,6 +9,7 @@
 //! | `plan` | where each partition begins and ends |
 //! | `resume` | finds out which records behind the saved state are stored already |
 //! | `continuity` | checks that the source goes on from the saved state |
+//! | `compaction` | goes on to a later end, and warns of missed tombstones |
 //! | `packing`, `loading`, `writing` | make batches of the source's records; collect them into loads; store these |
 //! | `refusal` | explains why the destination refuses a record |
 //!
@@ -18,6 +19,7 @@
 //! But brokers soon forget a producer of old records. So after any doubt, `resume` waits until the destination is at rest, and
 //! compares its last records with the source.
 
+mod compaction;
 pub(super) mod continuity;
 mod loading;
 pub(super) mod offset_map;

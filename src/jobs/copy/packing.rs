@@ -62,8 +62,6 @@ pub(super) struct Packed {
     /// The oldest of the largest timestamps of the source's batches.
     pub(super) oldest: Option<Timestamp>,
     pub(super) last: Option<LastBatch>,
-    /// The number of records in the source's batches, also of those that are not visible.
-    pub(super) stored_records: u64,
     read_bytes: usize,
     turn_bytes: usize,
 }
@@ -78,6 +76,10 @@ impl Work for Packing<'_> {
         Order::Interleaved
     }
 
+    fn looks_for_compaction(&self) -> bool {
+        true
+    }
+
     fn begin(&self, partitions: usize) -> Packed {
         let turn_bytes = (self.load_bytes() / partitions).max(MIN_TURN_BYTES);
         Packed {
@@ -85,7 +87,6 @@ impl Work for Packing<'_> {
             records: Ranges::default(),
             oldest: None,
             last: None,
-            stored_records: 0,
             read_bytes: 0,
             turn_bytes,
         }
@@ -113,8 +114,6 @@ impl Work for Packing<'_> {
             tracing::warn!("{warning}");
         }
         packed.read_bytes += batch.bytes.len();
-        // A message set doesn't tell its count.
-        packed.stored_records += u64::from(batch.header.record_count.unwrap_or(u32::MAX));
         packed.last = Some(last);
         Ok(damage)
     }

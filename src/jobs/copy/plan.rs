@@ -177,6 +177,7 @@ impl Transfer<'_> {
         if let Some(warning) = expired.message("copied") {
             self.observer.warn(warning);
         }
+        self.note_origins(&pieces, state);
         Ok((pieces, offsets))
     }
 
@@ -200,7 +201,7 @@ impl Transfer<'_> {
                 name.topic, name.partition
             );
             if self.source.is_live() {
-                self.observer.warn(format!("{note}; --resume copies them after it has ended"));
+                state.run.warn(&format!("{note}; --resume copies them after it has ended"), self.observer);
             } else {
                 state
                     .run

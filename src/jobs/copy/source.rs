@@ -1,14 +1,16 @@
 //! The topic that is copied, and its partitions.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{anyhow, bail};
 
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
+use crate::jobs::descriptions::describe;
 use crate::jobs::observer::path_of;
 use crate::jobs::status::{self, COULD_NOT_RUN, Reading};
+use crate::log::cleaner::Cleaner;
 use crate::log::gap::Gap;
 use crate::log::partition::look_at_all;
 use crate::reader::bounds::{Bound, TopicBounds};
@@ -18,7 +20,7 @@ use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
-use crate::write::append::topics;
+use crate::write::append::{now, topics};
 
 /// The records to copy.
 pub(crate) struct Source {
@@ -34,6 +36,9 @@ pub(crate) struct Source {
     pub(crate) passes_open_transactions: bool,
     /// These ends replace `to`, so that a source which grows gives only the records of a plan.
     pub(crate) planned_ends: BTreeMap<PartitionId, Offset>,
+    /// A time before any plan.
+    pub(crate) opened: Timestamp,
+    pub(crate) cleaner: OnceLock<Cleaner>,
 }
 
 impl Source {
@@ -49,6 +54,8 @@ impl Source {
             follows: false,
             passes_open_transactions: false,
             planned_ends: BTreeMap::new(),
+            opened: now(),
+            cleaner: OnceLock::new(),
         }
     }
 
@@ -119,6 +126,16 @@ impl Source {
     pub(crate) fn saved_at(&self) -> Option<Timestamp> {
         let run = self.fs.source.backup()?;
         Some(run.topics.current.get(&self.topic)?.taken_by.unwrap_or(run.stamp).time_ms)
+    }
+
+    /// Returns a time up to which the next plan will have all records.
+    pub(super) fn time_of_ends(&self) -> Timestamp {
+        self.saved_at().unwrap_or_else(|| if self.planned_ends.is_empty() { now() } else { self.opened })
+    }
+
+    /// A cluster is asked at the first call.
+    pub(super) fn cleaner(&self) -> Cleaner {
+        *self.cleaner.get_or_init(|| describe(&self.fs, &[&self.topic]).cleaners.pop().unwrap_or_default())
     }
 
     pub(crate) fn is_live(&self) -> bool {

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
 use crate::jobs::observer::Observer;
+use crate::jobs::tombstones::recount::Recount;
 use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Deletions, Gap};
 use crate::storage::files::disk::{self, SystemDisk};
@@ -43,6 +44,9 @@ pub(crate) struct State {
     pub(crate) left_out: BTreeSet<String>,
     /// The time in milliseconds up to which all records of the source are copied, or else that of the copy's start.
     pub(crate) caught_up_ms: Option<i64>,
+    /// The reason why a tombstone may be missing, if the run has ended before it could find out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) open_doubt: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) restore: Option<RestoreState>,
     #[serde(skip)]
@@ -101,8 +105,11 @@ pub(crate) struct Run {
     pub(crate) has_late_records: bool,
     /// Whether the run has reached the end of the source. Then it has sent the records of all open requests again.
     pub(crate) has_caught_up: bool,
-    /// The warning to give at the first offset that compaction has removed.
-    pub(crate) if_compacted: Option<String>,
+    /// Whether the user was told that tombstones may have expired.
+    pub(crate) doubts_tombstones: bool,
+    /// Whether the last attempt has met offsets that a running cleaner may have removed after its plan.
+    pub(crate) may_be_overtaken: bool,
+    pub(crate) recount: Recount,
     /// The entry of `left_out` that counts the records on which `--where` has failed in this run.
     pub(crate) filter_failure: Option<String>,
 }
@@ -121,6 +128,9 @@ pub(crate) struct Place {
     pub(crate) of_earlier_producers: u64,
     /// `None` before the first batch, and in the first version of the state.
     pub(crate) last: Option<LastBatch>,
+    /// Identifies the log from which the first records came, until the copy has caught up. Earlier releases have not saved it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) origin: Option<u64>,
 }
 
 /// The file of one pair of topics.
@@ -183,7 +193,8 @@ impl State {
     }
 
     /// Notes that all records are copied which the source had at `time`.
-    pub(crate) const fn note_caught_up(&mut self, time: Timestamp) {
+    pub(crate) fn note_caught_up(&mut self, time: Timestamp) {
+        self.partitions.values_mut().for_each(|place| place.origin = None);
         self.caught_up_ms = Some(time.0);
         self.run.has_caught_up = true;
     }

@@ -13,7 +13,7 @@ use super::packing::{BatchCost, Packing};
 use super::request::Request;
 use super::source::Source;
 use super::state::{OpenRequests, State, StateFile};
-use super::{continuity, topic};
+use super::topic;
 use crate::decode::{Meanings, NewIds};
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicChoices;
@@ -79,8 +79,9 @@ impl Transfer<'_> {
         let plain = self.plain_log()?;
         // The plan of a restore has warned.
         if self.restoring.is_none() {
-            continuity::warn_of_expired_tombstones(self.source, &mut state, self.observer);
+            self.warn_of_long_pause(&mut state);
         }
+        self.warn_of_tombstones(state.open_doubt.take(), &mut state);
         if self.restoring.is_none() && self.configs.log_config().append_time {
             self.observer.warn(format!(
                 "{} has message.timestamp.type=LogAppendTime, so the records lose their timestamps",
@@ -94,8 +95,13 @@ impl Transfer<'_> {
             .map_or(Duration::ZERO, |remote| remote.cluster.settings().timeout);
         let (mut deadline, mut pauses, mut retention_ms) = (None, Pauses::new(), self.retention_ms());
         let mut before = state.records();
+        let mut round = 1;
         loop {
             let error = match self.attempt(&mut state, &mut retention_ms) {
+                Ok(Ended::Done) if self.needs_later_end(&mut state, round)? => {
+                    round += 1;
+                    continue;
+                }
                 Ok(Ended::Done) => return self.finish(&plain, state),
                 Ok(Ended::NewPartitions) => {
                     topic::prepare(self.source, self.destination, self.topic, self.request, self.observer)?;
@@ -165,7 +171,7 @@ impl Transfer<'_> {
     /// Copies from the state on. `retention_ms` is taken when the user is warned of it.
     fn attempt(&self, state: &mut State, retention_ms: &mut Option<u64>) -> anyhow::Result<Ended> {
         let log = self.open_log(state)?;
-        let planned = self.source.saved_at().unwrap_or_else(now);
+        let planned = self.source.time_of_ends();
         let (pieces, offsets) = self.pieces(state)?;
         // A request that has failed since the copy caught up is still to be sent again.
         state.run.has_caught_up = false;
@@ -199,6 +205,7 @@ impl Transfer<'_> {
         let is_at_end = ended.is_ok() && !self.source.follows && !(self.observer.is_stopped)();
         if ended.is_ok() {
             state.open_requests = earlier_requests;
+            self.settle_doubts(state);
         }
         if is_at_end && !self.source.bounds.has_end() {
             state.note_caught_up(planned);
@@ -279,16 +286,15 @@ impl Transfer<'_> {
         let mut offsets = 0;
         for step in steps {
             self.note_gaps(Some(step.id), &step.gaps, state);
+            self.judge_step(&step, state);
             let place = state.partitions.entry(step.id).or_default();
             offsets += step.next.0.abs_diff(place.next);
             place.next = step.next.0;
             place.last = step.last.or(place.last);
-            if step.is_compacted {
-                state.run.if_compacted.take().inspect(|warning| self.observer.warn(warning));
-            }
         }
         if has_caught_up {
             state.note_caught_up(now());
+            self.settle_doubts(state);
         }
         Ok(offsets)
     }

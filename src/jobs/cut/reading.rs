@@ -15,6 +15,7 @@ use crate::catalog::coordinators::last_records::is_offset_commit;
 use crate::catalog::coordinators::transactional_ids::TransactionalId;
 use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::format::batch::Header;
+use crate::format::occupancy::Occupancy;
 use crate::format::record::Record;
 use crate::format::schema::{InternalTopic, decode_key, decode_value};
 use crate::fs::mounted::Fs;
@@ -204,11 +205,10 @@ impl<'a> Reading<'a> {
         }
         let Some(trail) = trails.get_mut(name).map(Cow::to_mut) else { return Ok(()) };
         let end = header.last_offset.next();
-        let start = if header.lacks_offsets(trail.offsets.end..end) && !header.is_control {
-            end
-        } else {
-            header.first_known()
-        };
+        // A message set needs no decompression, since only its last offset counts as whole.
+        let is_cleaned =
+            Occupancy::of_header(&header).is_some_and(|own| own.lacks_offsets(trail.offsets.end..end));
+        let start = if is_cleaned && !header.is_control { end } else { header.first_known() };
         trail.add(start..end, stamp.leader_epoch, event);
         match self.long_ago.as_ref().filter(|(time, _)| stamp.time < *time) {
             Some((_, positions)) if name.topic == OFFSETS_TOPIC => trail.add_anchor(positions),

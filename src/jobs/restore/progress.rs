@@ -250,7 +250,7 @@ impl Restore<'_> {
         }
     }
 
-    /// The cleaner may have removed tombstones that no attempt has seen.
+    /// The cleaner may have removed tombstones that no attempt has seen. The load judges the cases that depend on the records.
     fn warn_of_expired_tombstones(&self, topic: &mut TopicPlan) {
         let time = topic.source.saved_at().unwrap_or_else(now);
         let compacts = Cleanup::of(&topic.description).unwrap_or_else(|| topic.target.cleanup()).compacts;
@@ -259,17 +259,14 @@ impl Restore<'_> {
         let state = &mut topic.progress.state;
         if state.records() == 0 {
             state.caught_up_ms = Some(time.0);
-        } else if has_news && state.caught_up_ms.is_none_or(|then| time.0.abs_diff(then) > limit) {
-            let warning = format!(
+        } else if compacts && has_news && state.caught_up_ms.is_none_or(|then| time.0.abs_diff(then) > limit)
+        {
+            state.run.doubts_tombstones = true;
+            self.observer.warn(format!(
                 "{}: if more than delete.retention.ms lies between this source and that of the last attempt, deleted keys may keep \
                  their values. A new restore would be exact",
                 topic.name
-            );
-            if compacts {
-                self.observer.warn(warning);
-            } else if topic.description.configs.is_none() {
-                state.run.if_compacted = Some(warning);
-            }
+            ));
         }
     }
 }

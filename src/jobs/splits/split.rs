@@ -68,6 +68,11 @@ struct Versioned {
 }
 
 impl Split {
+    /// Whether the reader has to warn if it meets compacted offsets.
+    pub(in crate::jobs) const fn awaits_compaction(&self) -> bool {
+        self.files.is_none() && !self.is_compacted
+    }
+
     /// Returns a split with all planned offsets, and without their place.
     pub(super) fn of(fs: &Fs, source: String, plan: &Plan) -> Self {
         let TopicPartition { topic, partition } = plan.snapshot.partition.name.clone();

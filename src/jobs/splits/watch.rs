@@ -21,7 +21,7 @@ impl<'a> Watch<'a> {
         Self {
             split,
             unlisted: split.open.iter().copied().collect(),
-            warns_of_compaction: split.files.is_none() && !split.is_compacted,
+            warns_of_compaction: split.awaits_compaction(),
         }
     }
 

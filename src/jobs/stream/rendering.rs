@@ -83,6 +83,10 @@ impl Work for Rendering<'_> {
         self.order
     }
 
+    fn looks_for_compaction(&self) -> bool {
+        self.split.is_some_and(Split::awaits_compaction)
+    }
+
     fn begin(&self, partitions: usize) -> Rendered {
         let lanes = self.sharing.unwrap_or(partitions);
         Rendered {

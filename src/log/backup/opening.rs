@@ -125,6 +125,10 @@ impl OpenRun {
         }
     }
 
+    pub(crate) fn log(&self, partition: &TopicPartition) -> Option<&Log> {
+        log_in(&self.topics, partition)
+    }
+
     pub(crate) fn is_history(&self) -> bool {
         self.wanted == Wanted::History
     }

@@ -13,6 +13,7 @@ use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::store::{Published, Store, or_damage};
 use crate::log::backup::topics::Stamp;
 use crate::threads::side_by_side::Crew;
+use crate::units::Timestamp;
 
 /// The content of [`BACKUP_MARK`].
 pub(crate) const MARK_TEXT: &str =
@@ -109,6 +110,11 @@ impl Runs {
 impl Run {
     pub(crate) fn stamp(&self) -> Stamp {
         Stamp { number: self.number, time_ms: self.times.own() }
+    }
+
+    /// Returns the time by which the run had read all its records.
+    pub(crate) fn end_time(&self) -> Timestamp {
+        Timestamp(self.times.own().0.saturating_add_unsigned(self.summary.duration_ms))
     }
 }
 

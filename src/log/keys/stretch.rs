@@ -21,6 +21,7 @@ use super::run::{Merged, Run};
 use super::sorted_file::SortedFile;
 use super::space::KeySpace;
 use crate::format::batch::{Batch, Decoder, Limits};
+use crate::format::occupancy::Occupancy;
 use crate::log::partition::Partition;
 use crate::log::sidecar::Sidecars;
 use crate::log::source::on_demand::{HEAD_LEN, SeenBatch};
@@ -173,7 +174,8 @@ impl Collector {
         }
         self.collected.add(&self.keying, batch, decoder, limits, position_of_fetched)?;
         let expected = self.last.map_or(self.start, |last| last.last_offset.next());
-        self.last_missing = batch.last_missing(expected, decoder, limits).or(self.last_missing);
+        let missing = Occupancy::of(batch, decoder, limits).and_then(|own| own.last_missing(expected));
+        self.last_missing = missing.or(self.last_missing);
         self.last = Some(SeenBatch::of(batch));
         self.log_bytes += batch.bytes.len() as u64;
         Ok(())

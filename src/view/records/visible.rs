@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use crate::decode::{Part, SchemaId};
 use crate::format::batch::{BadMessages, Batch, BatchError, Decoder, Records};
+use crate::format::occupancy::Occupancy;
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::problem::Problem;
@@ -200,6 +201,19 @@ impl<'a> BatchReader<'a> {
         let result = work(decoder);
         decoder.shrink();
         memory::check(decoder).map(|()| result).map_err(|error| self.error(error))
+    }
+
+    /// See [`Occupancy::of`].
+    pub(crate) fn occupancy(
+        &self,
+        batch: &Batch<'_>,
+        decoder: &mut Decoder,
+    ) -> Result<Option<Occupancy>, LogError> {
+        match Occupancy::of_header(&batch.header) {
+            None => self
+                .with_memory(batch, decoder, |decoder| Occupancy::of(batch, decoder, &self.segment.limits())),
+            known => Ok(known),
+        }
     }
 
     /// Returns the output of a batch in a format that shows whole batches. It is empty in other formats.

@@ -1,11 +1,13 @@
-//! Searches for a key with an index that earlier commands have saved, but without their records.
+//! Searches for a key with a saved index, and reads the keys of logs that the cleaner changes.
+
+use std::process::Stdio;
 
 use tempfile::TempDir;
 
 use super::Cluster;
 use crate::common::mounted::{delete_cache, wait_until};
-use crate::common::process::Run;
-use crate::common::script::bash;
+use crate::common::process::{Run, lossy};
+use crate::common::script::{bash, sh};
 
 /// A topic with one partition, and the cache of its searches.
 pub(super) struct Searched<'a> {
@@ -78,4 +80,30 @@ pub(super) fn a_cached_value_is_gone_when_the_cleaner_has_removed_its_tombstone(
     });
     assert_eq!(cat("table"), (0, "old\nnew\n".to_owned(), String::new()));
     assert_eq!(cat("by-key/deleted").0, 1);
+}
+
+pub(super) fn a_copy_has_a_key_that_is_written_again_and_compacted_meanwhile(cluster: &Cluster) {
+    const KEYS: usize = 3000;
+    let eager = ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0", "segment.ms=1"];
+    cluster.run("create", &[&["overtaken", "1"], &eager[..]].concat());
+    let lines = String::from_iter((0..KEYS).map(|key| format!("{key}:{key:01000}\n")));
+    cluster.produce("overtaken", 0, &format!("{lines}last:old\n"));
+    let scratch = tempfile::tempdir().unwrap();
+    let options = "max_rate=500K,cluster_timeout=5m";
+    let script = format!("exec topicfs copy --create -o {options} {} overtaken out", cluster.source());
+    let mut copy = sh(scratch.path(), &script).stdout(Stdio::null()).stderr(Stdio::piped()).start();
+    let notes = || std::fs::read_to_string(scratch.path().join("out/topicfs-notes.json")).unwrap_or_default();
+    wait_until("the copy has chosen its end", || notes().contains("is_finished"));
+    copy.signal("STOP");
+    cluster.produce("overtaken", 0, "last:new\n");
+    wait_until("the cleaner has removed the old value", || {
+        // The cleaner leaves the active segment alone.
+        cluster.produce("overtaken", 0, "active:new\n");
+        !cluster.consume("overtaken", 0).contains("old")
+    });
+    copy.signal("CONT");
+    let ended = copy.output();
+    assert!(ended.status.success() && !lossy(&ended.stderr).contains("compacted"), "{ended:?}");
+    let table = bash(scratch.path(), "topicfs cat out overtaken/table").1;
+    assert_eq!(Vec::from_iter(table.lines().skip(KEYS)), ["new", "new"]);
 }

@@ -27,13 +27,14 @@ const PROPERTIES: &str = "broker.session.timeout.ms=20000\nlog.cleaner.backoff.m
 type Case = (&'static str, fn(&Cluster));
 
 /// These leave all brokers running, and only one of them uses the relays.
-const HARMLESS: [Case; 7] = [
+const HARMLESS: [Case; 8] = [
     ("overview", topics::the_overview_agrees_with_a_consumer),
     ("clean elections", leaders::clean_elections_disturb_no_reader),
     ("frozen leader", leaders::a_frozen_leader_only_delays_readers),
     ("added partitions", topics::readers_of_all_partitions_get_those_that_are_added),
     ("index of keys", keys::the_index_outlives_transactions_elections_and_the_cleaner),
     ("missed tombstone", keys::a_cached_value_is_gone_when_the_cleaner_has_removed_its_tombstone),
+    ("overtaken copy", keys::a_copy_has_a_key_that_is_written_again_and_compacted_meanwhile),
     ("late records", topics::a_period_has_its_late_records_or_says_what_was_not_searched),
 ];
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use super::stretches::{Stretch, Stretches};
 use crate::log::LogError;
@@ -32,10 +33,12 @@ pub(super) fn outcomes(
     parts: &[(&Stretch, Range<Offset>)],
     warnings: &mut BTreeSet<String>,
 ) -> Result<Option<TransactionOutcomes>, LogError> {
-    let lifetime = stretches.topic.tombstone_time().unwrap_or(DEFAULT_TOMBSTONE_TIME);
-    let may_lack_markers = |earlier: &Stretch, later: &Stretch| {
-        stretches.topic.may_be_compacted() && later.may_have_missed_expiry(earlier, lifetime)
+    let known_time = stretches.topic.tombstone_time();
+    let has_outlasted = |earlier: &Stretch, later: &Stretch, unknown_time| {
+        stretches.topic.may_be_compacted()
+            && later.may_have_missed_expiry(earlier, known_time.unwrap_or(unknown_time))
     };
+    let may_lack_markers = |earlier: &Stretch, later: &Stretch| has_outlasted(earlier, later, Duration::ZERO);
     if parts.iter().any(|(stretch, offsets)| needs_scan(&stretch.log, offsets)) {
         warnings.extend(
             parts.windows(2).any(|pair| may_lack_markers(pair[0].0, pair[1].0)).then(|| DOUBTFUL.to_owned()),
@@ -48,12 +51,15 @@ pub(super) fn outcomes(
         if let Some(earlier) = previous.filter(|_| !all.open.is_empty()) {
             let seam = earlier.log.end;
             if offsets.start > seam
-                || may_lack_markers(earlier, stretch)
+                || has_outlasted(earlier, stretch, DEFAULT_TOMBSTONE_TIME)
                 || !all.read_markers(stretches, stretch, seam)?
             {
                 warnings.insert(UNDECIDED.to_owned());
                 let undecided = std::mem::take(&mut all.open).into_iter();
                 all.aborted.extend(undecided.map(|(producer, first)| (producer, first, seam.plus(-1))));
+            } else if may_lack_markers(earlier, stretch) {
+                // The time is not known. Hiding the records for that would harm all users who have READ alone.
+                warnings.insert(DOUBTFUL.to_owned());
             }
         }
         let aborted = stretches.segments(stretch, offsets).iter().flat_map(|segment| &segment.aborted);

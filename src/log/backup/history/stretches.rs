@@ -14,7 +14,7 @@ use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::{Log, Stamp, Succession, Topic, Topics};
 use crate::threads::side_by_side::Crew;
 use crate::units::printable::counted;
-use crate::units::{Offset, PartitionId, TopicPartition};
+use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 
 /// Each result has the topics of a run.
 const CREW: Crew = Crew { threads: 32, waiting: 32 };
@@ -48,6 +48,8 @@ pub(super) struct Stretch {
     pub(super) log: Log,
     pub(super) first_run: Stamp,
     pub(super) last_run: Stamp,
+    /// The time by which the first run had read the partition.
+    first_read: Timestamp,
     /// The last run that has read the partition from its source.
     last_taken: Stamp,
     /// The last run whose records the next one could not compare with the source, and their end.
@@ -89,10 +91,7 @@ impl Collected {
             match or_damage(change)? {
                 Ok(Change { run, topics: changed, segments }) => {
                     topics = changed.unwrap_or_else(|| std::mem::take(&mut topics));
-                    topics
-                        .current
-                        .iter()
-                        .for_each(|(name, topic)| collected.add_topic(name, topic, run.stamp()));
+                    topics.current.iter().for_each(|(name, topic)| collected.add_topic(name, topic, &run));
                     collected.inventory.append(segments);
                     newest = Some(run);
                 }
@@ -117,7 +116,8 @@ impl Collected {
         Some(format!("the history lacks {}: {}", counted(self.faults.len(), "run"), self.faults.last()?))
     }
 
-    fn add_topic(&mut self, name: &str, topic: &Topic, run: Stamp) {
+    fn add_topic(&mut self, name: &str, topic: &Topic, holder: &Run) {
+        let run = holder.stamp();
         let history = self.topics.entry(name.to_owned()).or_insert_with(|| TopicHistory {
             last: Topic::default(),
             last_run: run,
@@ -144,6 +144,7 @@ impl Collected {
                         id,
                         log: log.clone(),
                         first_run: run,
+                        first_read: holder.end_time(),
                         last_run: run,
                         last_taken: taken,
                         unconfirmed: None,
@@ -208,7 +209,7 @@ impl Stretch {
 
     /// Whether the cleaner may have removed a tombstone or a marker that neither stretch has. They last for `lifetime`.
     pub(super) fn may_have_missed_expiry(&self, earlier: &Self, lifetime: Duration) -> bool {
-        let pause = Duration::from_millis(self.first_run.time_ms.0.abs_diff(earlier.last_taken.time_ms.0));
+        let pause = Duration::from_millis(self.first_read.0.abs_diff(earlier.last_taken.time_ms.0));
         matches!(self.succession_of(earlier), None | Some(Succession::Compacted)) && pause >= lifetime
     }
 }
