@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use super::batches::{BatchFacts, Batches};
 use super::leftovers::Leftovers;
-use super::segment::{OpenSegment, Publisher};
+use super::segment::{FinishedSegment, OpenSegment, Publisher};
 use crate::fs::mounted::Fs;
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::cut::trail::Trail;
@@ -112,6 +112,8 @@ pub(super) struct Attempt {
     pub(super) log: Log,
     pub(super) segments: Vec<SavedSegment>,
     pub(super) open: Option<OpenSegment>,
+    /// Waits for the verdict on tombstones. If this process dies first, the next one can adopt no segment from here on, and so no doubt.
+    withheld: Option<FinishedSegment>,
     pub(super) trail: Trail,
     /// When this process has begun the log, and the origin of its records. `None` if it has older ones.
     begun: Option<(Instant, u64)>,
@@ -338,9 +340,18 @@ impl Lane {
     pub(super) fn end_segment(&mut self, publisher: &Publisher<'_>) -> anyhow::Result<()> {
         let Some(mut open) = self.attempt.open.take() else { return Ok(()) };
         let events = std::mem::take(&mut open.events);
-        let segment = publisher.finish(open, &self.id(), self.attempt.log.link)?;
+        let (segment, finished) = publisher.finish(open, &self.id(), self.attempt.log.link);
         self.attempt.segments.push(self.attempt.log.add(&segment, &events));
+        if self.attempt.withheld.is_some() {
+            return publisher.publish(finished);
+        }
+        self.attempt.withheld = Some(finished);
         Ok(())
+    }
+
+    /// Publishes the segment that [`Self::end_segment`] has withheld.
+    pub(super) fn release(&mut self, publisher: &Publisher<'_>) -> anyhow::Result<()> {
+        self.attempt.withheld.take().map_or(Ok(()), |segment| publisher.publish(segment))
     }
 
     /// Notes the record with which the log ends, if it is in these batches. Only a live cluster may send it in another batch later.

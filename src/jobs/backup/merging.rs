@@ -44,8 +44,9 @@ impl DraftRun<'_> {
                     // No later run must take it for the next segment, so it is linked to none.
                     Ok(()) => {
                         let aborted = parts.iter().flat_map(|part| &part.aborted).copied().collect();
-                        self.new_segments
-                            .add(&id, SavedSegment { aborted, ..publisher.finish(merged, &id, 0)? });
+                        let (segment, finished) = publisher.finish(merged, &id, 0);
+                        publisher.publish(finished)?;
+                        self.new_segments.add(&id, SavedSegment { aborted, ..segment });
                     }
                     Err(damage) => {
                         self.observer.warn(damage);

@@ -21,11 +21,17 @@ pub(super) struct OpenSegment {
     pub(super) events: TxnEvents,
 }
 
+/// A segment that is complete, but not in the backup yet.
+pub(super) struct FinishedSegment {
+    draft: Draft,
+    path: String,
+}
+
 /// Takes the finished segments of a run.
 pub(super) struct Publisher<'a> {
     store: &'a Store,
     run: RunNumber,
-    queue: SyncSender<(Draft, String)>,
+    queue: SyncSender<FinishedSegment>,
     failure: &'a Mutex<Option<LogError>>,
 }
 
@@ -54,7 +60,7 @@ impl Publisher<'_> {
         run: RunNumber,
         write: impl FnOnce(&Publisher<'_>) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        let (queue, waiting) = sync_channel::<(Draft, String)>(0);
+        let (queue, waiting) = sync_channel(0);
         let waiting = Mutex::new(waiting);
         let failure = Mutex::new(None);
         let has_failed = AtomicBool::new(false);
@@ -63,10 +69,10 @@ impl Publisher<'_> {
             // Each thread syncs or uploads one segment at a time.
             for _ in 0..MAX_UPLOADS {
                 scope.spawn(|| {
-                    while let Some((draft, key)) = next() {
+                    while let Some(FinishedSegment { draft, path }) = next() {
                         // After a failure the run ends, and must not wait for a dead server again.
                         if !has_failed.load(Ordering::Relaxed)
-                            && let Err(error) = store.publish(draft, &key)
+                            && let Err(error) = store.publish(draft, &path)
                         {
                             has_failed.store(true, Ordering::Relaxed);
                             failure.lock().get_or_insert(error);
@@ -87,16 +93,13 @@ impl Publisher<'_> {
         })
     }
 
-    /// Queues a segment. `link` is that of the segment before it. An error may be that of an earlier segment, and ends the run.
+    /// Names a segment. `link` is that of the segment before it.
     pub(super) fn finish(
         &self,
         OpenSegment { draft, name, .. }: OpenSegment,
         log: &LogId,
         link: u32,
-    ) -> anyhow::Result<SavedSegment> {
-        if let Some(error) = self.failure.lock().take() {
-            return Err(error.into());
-        }
+    ) -> (SavedSegment, FinishedSegment) {
         let name = SegmentName { crc32c: draft.crc32c(), random: names::random() as u32, ..name };
         let segment = SavedSegment {
             run: self.run,
@@ -104,7 +107,15 @@ impl Publisher<'_> {
             bytes: draft.bytes,
             aborted: Vec::new(),
         };
-        self.queue.send((draft, log.file(&segment).path))?;
-        Ok(segment)
+        let path = log.file(&segment).path;
+        (segment, FinishedSegment { draft, path })
+    }
+
+    /// Queues a segment. An error may be that of an earlier segment, and ends the run.
+    pub(super) fn publish(&self, segment: FinishedSegment) -> anyhow::Result<()> {
+        if let Some(error) = self.failure.lock().take() {
+            return Err(error.into());
+        }
+        Ok(self.queue.send(segment)?)
     }
 }

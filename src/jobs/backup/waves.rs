@@ -162,6 +162,7 @@ impl<'a> Waves<'a> {
             for (topic, reason) in self.recount.settle(self.fs, self.observer) {
                 self.warn_of_tombstones(&topic, reason);
             }
+            self.lanes.iter_mut().try_for_each(|lane| lane.release(self.publisher))?;
         }
         Ok(())
     }
@@ -279,10 +280,14 @@ impl Receiver<Batches> for Waves<'_> {
             None if piece.is_open() => {}
             None => lane.reach(offsets.end),
         }
+        let name = &piece.snapshot.partition.name;
         // The batches of the first turn were all there at the same time.
         let risk = lane.take_risk(self.fs).filter(|reason| had_records && !self.warnings.contains(reason));
         if let Some(reason) = self.recount.add_turn(&lane.view, tally, lane.attempt.log.start, risk) {
-            self.warn_of_tombstones(&piece.snapshot.partition.name.topic, reason);
+            self.warn_of_tombstones(&name.topic, reason);
+        }
+        if !self.recount.has_doubt(name) {
+            self.lanes[piece.lane].release(self.publisher)?;
         }
         Ok(())
     }

@@ -104,6 +104,10 @@ impl Recount {
         self.doubts.retain(|_, doubt| doubt.reason != reason);
     }
 
+    pub(in crate::jobs) fn has_doubt(&self, name: &TopicPartition) -> bool {
+        self.doubts.contains_key(name)
+    }
+
     /// Returns the reason for one of the open doubts.
     pub(in crate::jobs) fn open_reason(&self) -> Option<String> {
         self.doubts.values().next().map(|doubt| doubt.reason.clone())
