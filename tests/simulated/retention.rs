@@ -263,6 +263,36 @@ fn plain_cat_of_a_topic_goes_on_when_retention_overtakes_it() {
 }
 
 #[test]
+fn plain_cat_of_a_partition_prints_whole_lines_and_counts_the_rest() {
+    for seed in 0..scaled(12) {
+        let numbers = &mut Numbers::new(seed);
+        let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+        let padding = [3000, 100_000, 900_000][seed as usize % 3];
+        let end = 9_000_000 / padding as i64;
+        cluster.fill(0, 0..end, padding);
+        let start = end - numbers.below(3) as i64;
+        cluster.with(|state| {
+            state.fetch_max_bytes = 300_000;
+            let change = move |logs: &mut [Log]| logs[0].delete_before(start);
+            state.change = Some((1 + numbers.below(4_000_000), Box::new(change)));
+        });
+        let path = ["t/0/log.csv", "t/0@committed/log.csv"][numbers.below(2)];
+        let (status, output, said) =
+            bash(directory.path(), &format!("topicfs cat {} {path}", cluster.spec()));
+        let offset_of = |line: &str| {
+            let offset =
+                line.split(',').find_map(|field| field.strip_prefix("0 ")?.split(' ').next()).unwrap();
+            assert_eq!(line.matches('x').count(), padding, "seed {seed}: {offset}");
+            offset.parse::<i64>().unwrap()
+        };
+        let printed = Vec::from_iter(output.lines().skip(1).map(offset_of));
+        let lacking = end - printed.len() as i64;
+        assert_eq!(printed, Vec::from_iter((0..start - lacking).chain(start..end)), "seed {seed}: {said}");
+        assert_eq!((status, said.lines().count(), reported(&said)), (1, 1, lacking), "seed {seed}: {said}");
+    }
+}
+
+#[test]
 fn a_table_is_that_of_one_state_of_each_log_or_it_is_a_fault() {
     for seed in 0..scaled(40) {
         let numbers = &mut Numbers::new(seed);

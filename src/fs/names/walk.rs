@@ -15,7 +15,7 @@ use crate::fs::content::opening;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::coordinators::answers::{self, GroupFilter, GroupsNow};
 use crate::fs::coordinators::positions;
-use crate::fs::error::FsError;
+use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::gaps::{self, Moment};
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
@@ -30,6 +30,7 @@ use crate::threads::progress::Total;
 use crate::units::Offset;
 use crate::units::TopicPartition;
 use crate::view::files::ahead::Reader;
+use crate::view::files::record_file::remaining::{Expiry, Printed, Remaining};
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
@@ -147,10 +148,10 @@ impl Fs {
         node: &Node,
         write: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ReadError> {
-        self.pass_on(node, &self.content(0, node)?, write)
+        self.pass_on(node, self.content(0, node)?, None, write)
     }
 
-    /// Like [`Self::read_whole`], but the log of a topic goes on where retention overtakes it. `deleted` gets the offsets that it lacks.
+    /// Like [`Self::read_whole`], but a log goes on where retention overtakes it. `deleted` gets the offsets that it lacks.
     pub(crate) fn read_remaining(
         &self,
         node: &Node,
@@ -161,26 +162,43 @@ impl Fs {
         if let (Content::Merged(merged), true) = (&content, node.is_log()) {
             merged.pass_deletions(deleted);
         }
-        self.pass_on(node, &content, write)
+        self.pass_on(node, content, node.is_log().then_some(deleted), write)
     }
 
     fn pass_on(
         &self,
         node: &Node,
-        content: &Content,
+        mut content: Content,
+        deleted: Option<&Mutex<Deletions>>,
         mut write: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ReadError> {
         /// A piece stays in the processor's cache, and a pipe has room for several.
         const PIECE: usize = 256 * 1024;
         self.check_gaps(node, Moment::Start)?;
-        let (mut at, reader) = (0, Reader::default());
+        let (mut at, mut reader, mut printed) = (0, Reader::default(), Printed::NOTHING);
         loop {
-            let read = content.read(&self.call(), at, PIECE)?;
+            let read = match (&content, deleted) {
+                (Content::RecordFile(file, _), Some(deleted)) => {
+                    match retry_if_transactions_changed(|| {
+                        Ok(file.read_remaining(at, PIECE, &mut printed)?)
+                    })? {
+                        Remaining::Bytes(read) => read,
+                        Remaining::Expired(expiry) => {
+                            let Expiry { partition, offsets, rest: (file, start) } = *expiry;
+                            deleted.lock().add(&partition, offsets);
+                            content = Content::RecordFile(Arc::new(file), Vec::new());
+                            (at, reader) = (start, Reader::default());
+                            continue;
+                        }
+                    }
+                }
+                _ => content.read(&self.call(), at, PIECE)?,
+            };
             let len = read.len();
-            if let Content::RecordFile(record_file, _) = content {
+            if let Content::RecordFile(record_file, _) = &content {
                 record_file.read_ahead(&reader, at, len);
             }
-            self.not_text.check(&self.call(), node, Some(content), at, read.iter());
+            self.not_text.check(&self.call(), node, Some(&content), at, read.iter());
             read.iter().try_for_each(&mut write).map_err(ReadError::Write)?;
             if len == 0 || matches!(content, Content::Bytes(_)) && len < PIECE {
                 return Ok(self.check_gaps(node, Moment::End)?);

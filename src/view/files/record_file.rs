@@ -4,6 +4,7 @@
 //! segment, and the last part may end there.
 
 mod parts;
+pub(crate) mod remaining;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use crate::view::files::ahead::{BlockToRender, Reader};
 use crate::view::files::measuring::Goal;
 use crate::view::files::progress::Progress;
 use crate::view::files::record_file::parts::{NextPart, Part, Parts};
+use crate::view::files::record_file::remaining::Printed;
 use crate::view::files::render::Edge;
 use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
@@ -276,6 +278,17 @@ impl RecordFile {
     /// # Errors
     /// If a segment can't be read. [`ViewError::Damaged`] at damage, if the user has asked for errors there.
     pub fn read(&self, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), ViewError> {
+        self.read_noting(at, len, out, &mut Printed(None))
+    }
+
+    /// Moves `printed` with the bytes that it appends, even if it fails later.
+    fn read_noting(
+        &self,
+        at: u64,
+        len: usize,
+        out: &mut ReplyBytes,
+        printed: &mut Printed,
+    ) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out.own());
         let snapshot = &self.snapshot()?;
         let _horizon = self.view.partition.read_ahead_until(self.current_end(snapshot));
@@ -288,7 +301,7 @@ impl RecordFile {
             let next = at + (out.len() + len - goal) as u64;
             let was_final = known.is_some() || Self::is_final(snapshot, &part);
             if known.is_none_or(|known| part_start + known > next) {
-                match self.read_part(snapshot, &part, next - part_start, goal, out) {
+                match self.read_part(snapshot, &part, next - part_start, goal, out, printed) {
                     // If the segment was sealed meanwhile, first read the records that came before that. If not,
                     // nothing behind it may be read yet.
                     Ok(PartRead::Ended) if !was_final => {
@@ -388,6 +401,7 @@ impl RecordFile {
         at: u64,
         goal: usize,
         out: &mut ReplyBytes,
+        printed: &mut Printed,
     ) -> Result<PartRead, ViewError> {
         let (map, format) = (&part.map, self.format);
         if !part.is_entered.swap(true, Ordering::Relaxed) {
@@ -418,6 +432,7 @@ impl RecordFile {
             let to = to_index(end - in_file.start).min(from.saturating_add(goal - out.len()));
             map.share(snapshot, format, &in_file, from..to, out)?;
             at += (to - from) as u64;
+            *printed = Printed((at == end).then_some(below));
             if at == in_file.end {
                 in_file.block.count_as_passed();
             }
