@@ -24,6 +24,7 @@ use crate::live::shared::Shared;
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::PartitionInfo;
 use crate::threads::allowance;
+use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
 
 /// The records in doubt of one partition.
@@ -50,8 +51,15 @@ impl Shared {
     ) -> Result<Vec<RoaringTreemap>, Failure> {
         let mut all =
             Vec::from_iter(logs.iter().map(|(info, offsets)| self.doubts(self.partition(info), offsets)));
-        let count_open = |all: &[Doubts]| all.iter().map(|one| one.open.len()).sum();
-        self.repeat_while_open(&mut all, count_open, |all| self.ask_brokers(all))?;
+        let count_open = |all: &[Doubts]| all.iter().map(|one| one.open.len()).sum::<u64>();
+        let total = count_open(&all);
+        // A mount shows no steps.
+        let is_shown = total > 0 && progress::current().is_some();
+        let step = is_shown.then(|| Step::begin("checking for tombstones", Total::Offsets(total)));
+        self.repeat_while_open(&mut all, count_open, |all| {
+            step.iter().for_each(|step| step.advance_to(total - count_open(all)));
+            self.ask_brokers(all)
+        })?;
         Ok(all.into_iter().map(|one| one.removed).collect())
     }
 
