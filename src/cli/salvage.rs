@@ -21,6 +21,7 @@ use crate::inspect::salvage::{self, LeaderEpochs, Writing, copy};
 use crate::jobs::flatten;
 use crate::log::LogError;
 use crate::log::backup::manifest::Verdict;
+use crate::reader::overtaking::FixedEnds;
 use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::units::printable::{Printable, escape_json};
@@ -44,6 +45,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let writing = if args.dry_run { Writing::Nothing } else { Writing::Files };
     let leader_epochs = if args.reset_epochs { LeaderEpochs::Reset } else { LeaderEpochs::Keep };
     let options = salvage::Options { writing, leader_epochs, ..salvage::Options::default() };
+    let ends = FixedEnds::watch(plan.jobs.iter().map(|job| &job.partition));
     let (report, verdict) = if args.flatten {
         let fs = crate::reader::opening::uncached(source, config);
         let request = flatten::Request { out: &args.out, options, cuts_disks: args.cut };
@@ -67,6 +69,13 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
         ReportFormat::Json => escape_json(&format!("{:#}\n", json_of(&report, writing, verdict.as_ref()))),
     };
     print!("{text}");
+    if let Some(partition) = ends.first_overtaken() {
+        eprintln!(
+            "topicfs: the broker has compacted {} during the salvage, so keys that were written again meanwhile may be missing. \
+             Other such partitions are not named. Stop the broker, and salvage again",
+            Printable(&partition.name)
+        );
+    }
     Ok(if report.is_whole() { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }
 

@@ -10,6 +10,7 @@
 //! | `plan` | where each partition begins and ends, and the gaps that are known before reading |
 //! | `work`, `piece` | the caller's work with a batch; one turn of a partition |
 //! | `rounds`, `following` | threads and fetching ahead; waiting for new records |
+//! | `overtaking` | moves the end if the cleaner has replaced records by later ones |
 //! | `key_order` | warns when the index of keys may change the first or last records of a merge |
 //! | `stretch` | reads short ranges on the caller's thread |
 //! | `topics`, `record`, `error` | the public API |
@@ -20,6 +21,7 @@ pub(crate) mod following;
 pub(crate) mod key_order;
 pub(crate) mod names;
 pub(crate) mod opening;
+pub(crate) mod overtaking;
 pub(crate) mod piece;
 pub(crate) mod plan;
 pub(crate) mod record;

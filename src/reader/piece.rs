@@ -13,6 +13,7 @@ use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::{Collector, Ranges};
 use crate::log::segment::Segment;
+use crate::reader::overtaking::Overtaking;
 use crate::reader::work::{InBatch, Work};
 use crate::units::{Offset, Position};
 use crate::view::caches::shared::Workspace;
@@ -51,6 +52,8 @@ pub(crate) struct Piece {
     key_search: Option<Arc<KeySearch>>,
     /// Collects the keys of the batches that a search for a key reads.
     collector: Option<Box<Collector>>,
+    /// `None` if the end is fixed.
+    pub(super) overtaking: Option<Overtaking>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,6 +96,7 @@ impl Piece {
             is_outdated: false,
             key_search: None,
             collector: None,
+            overtaking: None,
         }
     }
 
@@ -112,6 +116,32 @@ impl Piece {
     /// Opens a piece without an end again, since its log may have grown.
     pub(crate) fn renewed(self) -> Self {
         Self { progress: Progress::Open, is_outdated: true, turn_bytes: None, ..self }
+    }
+
+    /// Returns a piece for the records after this one's end, if they may have replaced some before it.
+    pub(crate) fn into_later_window(mut self) -> Option<Self> {
+        let (end, mut overtaking) = (self.cursor.end, self.overtaking.take()?);
+        let later = overtaking.later_end(&self.snapshot.partition, end)?;
+        Some(Self { overtaking: Some(overtaking), ..self.window(end..later).renewed() })
+    }
+
+    /// Moves the end of a piece that is done, if later records may have replaced some of its own. Returns a warning if it gives that up.
+    pub(super) fn go_on_if_overtaken(&mut self) -> Option<Gap> {
+        let overtaking = self.overtaking.as_mut().filter(|_| self.progress == Progress::Done)?;
+        let later = overtaking.later_end(&self.snapshot.partition, self.cursor.end)?;
+        if overtaking.has_moved_too_often() {
+            let text = format!(
+                "the cleaner has overtaken the reading {} times, so keys that were written again meanwhile may be missing",
+                Overtaking::MAX_MOVES
+            );
+            return Some(Gap::at(self.snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text));
+        }
+        self.cursor.end = later;
+        self.limit = self.limit.max(later);
+        self.progress = Progress::Open;
+        self.is_outdated = true;
+        self.turn_bytes = None;
+        None
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -162,7 +192,11 @@ impl Piece {
             let mut piece = rest.take()?;
             let first = piece.next_wanted().start;
             if let Some(cut) = cuts.find(|cut| *cut > first) {
-                rest = Some(Self { start: piece.start, ..piece.window(cut..end) });
+                rest = Some(Self {
+                    start: piece.start,
+                    overtaking: piece.overtaking.take(),
+                    ..piece.window(cut..end)
+                });
                 (piece.cursor.end, piece.is_last) = (cut, false);
             }
             Some(piece)

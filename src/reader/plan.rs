@@ -12,6 +12,7 @@ use crate::log::keys::Ranges;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::reader::bounds::Bound;
+use crate::reader::overtaking::Overtaking;
 use crate::reader::piece::{NO_END, Piece};
 use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
@@ -46,6 +47,8 @@ pub(crate) struct Plan {
     pub(crate) offsets: Range<Offset>,
     /// The wanted end, which may lie beyond the log.
     pub(crate) limit: Offset,
+    /// `None` if the end is fixed, as when the user has named it.
+    pub(crate) overtaking: Option<Overtaking>,
     pub(crate) gaps: Vec<Gap>,
     /// See [`use_key_index`].
     pub(crate) key_search: Option<Arc<KeySearch>>,
@@ -165,8 +168,10 @@ impl Wanted {
         if offsets.is_empty() && !wanted.is_empty() {
             gaps.extend(snapshot.gaps_after(&wanted)?);
         }
+        let is_open_ended = self.to.is_none() && limit == NO_END && !self.passes_open_transactions;
+        let overtaking = is_open_ended.then(|| Overtaking::watch(&snapshot.partition));
         // The listing would keep segments in memory until all partitions are read.
-        Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, gaps, key_search: None })
+        Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, overtaking, gaps, key_search: None })
     }
 
     fn narrowed(
@@ -249,6 +254,21 @@ impl Plan {
     pub(crate) fn into_piece(self, lane: usize) -> Option<Piece> {
         (!self.offsets.is_empty())
             .then(|| Piece::new(lane, self.snapshot, self.offsets, self.limit).searching(self.key_search))
+    }
+
+    /// Like [`Self::into_piece`], but an open end moves if the cleaner [overtakes](super::overtaking) the reader.
+    pub(crate) fn into_whole_piece(mut self, lane: usize) -> Option<Piece> {
+        let overtaking = self.overtaking.take();
+        let mut piece = self.into_piece(lane)?;
+        piece.overtaking = overtaking;
+        Some(piece)
+    }
+
+    /// See [`Piece::into_later_window`]. The plan's own end is fixed afterwards.
+    pub(crate) fn take_later_window(&mut self, lane: usize) -> Option<Piece> {
+        let mut whole = self.window(lane, self.offsets.clone());
+        whole.overtaking = self.overtaking.take().filter(|_| !self.offsets.is_empty());
+        whole.into_later_window()
     }
 
     /// Returns a piece that reads only some of the offsets.

@@ -66,9 +66,11 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
         Order::Consecutive => Box::new(whole.flat_map(|piece| piece.split(threads).take_while(is_wanted))),
         Order::Interleaved => Box::new(whole),
     };
-    let pass_on = |(mut turn, mut piece): (_, Piece)| {
+    let pass_on = |(mut turn, mut piece): (Turn<_>, Piece)| {
         let waits = work.order() == Order::Interleaved || piece.is_last && piece.is_fetched();
         while is_wanted(&piece) {
+            // Only now have the other threads read all earlier parts of the log.
+            turn.gaps.extend(piece.go_on_if_overtaken());
             receiver.take(&piece, turn).map_err(Some)?;
             if receiver.is_done() {
                 return Err(None);

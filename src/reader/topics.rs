@@ -106,7 +106,8 @@ impl Selection<'_> {
 
     /// Calls `visit` on this thread with each record that is there now, until it breaks.
     ///
-    /// The records of a partition come in the order of their offsets. Partitions may take turns.
+    /// The records of a partition come in the order of their offsets. Partitions may take turns. Without [`Self::until`], a compacted
+    /// partition may add newer records, since the cleaner may have replaced older ones by them.
     ///
     /// # Errors
     /// If the name selects nothing. Without [`Self::skip_gaps`], also at the first [fault](Gap::is_fault) or absent partition.
@@ -158,7 +159,7 @@ impl Selection<'_> {
             match plan {
                 Ok(mut plan) => {
                     self.note(plan.gaps.drain(..), outcome)?;
-                    pieces.extend(plan.into_piece(lane));
+                    pieces.extend(plan.into_whole_piece(lane));
                 }
                 Err(gap) => self.note([gap], outcome)?,
             }

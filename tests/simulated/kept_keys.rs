@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kafka_protocol::records::Compression;
 
+use super::overtaken::WITH_BROKER;
 use super::tombstones::{Case, clean_once, compacted, lose_tombstone, two_keys};
 use crate::common::batches::Plan;
 use crate::common::mounted::wait_until;
@@ -159,6 +160,33 @@ fn a_copy_that_has_failed_leaves_its_doubt_to_the_next_run() {
 }
 
 #[test]
+fn a_backup_that_dies_in_doubt_leaves_no_deleted_key_to_the_next_attempt() {
+    let (cluster, directory) = (two_keys(), tempfile::tempdir().unwrap());
+    let (second_reading, stall) = std::sync::mpsc::channel::<()>();
+    cluster.with(|state| {
+        // The offset 2 had the tombstone. No later segment lacks an offset.
+        for offset in 3..7 {
+            state.logs[0].append(vec![record(0, offset, 600_000).with_key("large")]);
+        }
+        state.fetch_max_bytes = 1;
+        let change = move |_: &mut [Log]| _ = stall.recv();
+        state.change = Some((state.logs[0].size(), Box::new(change)));
+    });
+    let backup = format!("topicfs backup -o segment.bytes=1M {} b", cluster.spec());
+    let mut first = sh(directory.path(), &format!("exec {backup}")).start();
+    let segments =
+        || std::fs::read_dir(directory.path().join("b/data/00000001/t-0")).map_or(0, Iterator::count);
+    wait_until("the backup has saved a segment", || segments() > 0);
+    first.signal("KILL");
+    first.end();
+    drop(second_reading);
+    cluster.with(|state| remove_first_value(&mut state.logs[0]));
+    let (keys, said) =
+        run(&cluster, &directory, &format!("{backup} >&2; topicfs cat b t/table.tsv | cut -f3"));
+    assert!(keys == "kept\nlarge\n" && !said.contains(WARNING), "{keys}{said}");
+}
+
+#[test]
 #[ignore = "needs a large input"]
 fn a_large_log_gets_a_warning_instead_of_a_second_download() {
     let cluster = SimulatedCluster::start(1, 0);
@@ -172,6 +200,18 @@ fn a_large_log_gets_a_warning_instead_of_a_second_download() {
         let (_, said) = run(&cluster, tempfile::tempdir().unwrap(), job);
         let bytes = cluster.take_traffic().batch_bytes;
         assert!(said.matches(WARNING).count() == 1 && bytes < size * 3 / 2, "{job}: {bytes}: {said}");
+    }
+}
+
+#[test]
+#[ignore = "reads hundreds of partitions"]
+fn a_thousand_partitions_share_the_requests_of_theirsecond_reading() {
+    let cluster = compacted(1000);
+    cluster.with(|state| state.round_trip = Duration::from_millis(40));
+    for job in JOBS {
+        let (_, said) = run(&cluster, tempfile::tempdir().unwrap(), job);
+        let traffic = cluster.take_traffic();
+        assert!(!said.contains(WARNING) && traffic.requests < 200, "{job}: {traffic:?}: {said}");
     }
 }
 
@@ -224,8 +264,6 @@ fn an_unfinished_copy_of_a_backup_warns_if_a_later_run_has_taken_the_log_anew() 
 #[test]
 fn an_unfinished_copy_of_a_directory_warns_only_if_its_segments_were_replaced() {
     const REPLACE: &str = "f=$(echo d/t-0/*0.log); cp $f new; mv new $f";
-    const WITH_BROKER: &str = "python3 -c 'import fcntl, subprocess, sys; lock = open(\"d/.lock\", \"w\"); \
-                               fcntl.lockf(lock, fcntl.LOCK_EX); sys.exit(subprocess.call(sys.argv[1:]))'";
     let cluster = compacted(1);
     for (lock, change) in ["", WITH_BROKER].into_iter().flat_map(|lock| [(lock, "true"), (lock, REPLACE)]) {
         let directory = tempfile::tempdir().unwrap();
@@ -239,21 +277,26 @@ fn an_unfinished_copy_of_a_directory_warns_only_if_its_segments_were_replaced() 
 #[test]
 fn a_copy_ends_although_the_cleaner_keeps_overtaking_it() {
     let (cluster, directory) = (cleaned_long_ago(), tempfile::tempdir().unwrap());
-    cluster.with(|state| {
-        state.fetch_max_bytes = 1 << 20;
-        state.round_trip = Duration::from_millis(30);
-    });
+    cluster.with(|state| state.round_trip = Duration::from_millis(30));
     let is_done = AtomicBool::new(false);
     let script = format!("{RESUME} {} t out", cluster.spec());
     let has_warned = std::thread::scope(|scope| {
         scope.spawn(|| {
-            for offset in (16..).step_by(2).take_while(|_| !is_done.load(Ordering::Relaxed)) {
-                cluster.fill(0, offset..=offset, 0);
-                std::thread::sleep(Duration::from_millis(10));
+            let mut sent = 0;
+            while !is_done.load(Ordering::Relaxed) {
+                sent += cluster.take_traffic().batch_bytes;
+                // The log stays a few answers ahead of the copy, and each of them has a gap.
+                cluster.with(|state| {
+                    let log = &mut state.logs[0];
+                    while log.size() < sent + 500 {
+                        log.append(vec![record(0, log.end + 1, 0)]);
+                    }
+                });
+                std::thread::sleep(Duration::from_millis(5));
             }
         });
         // On a crowded machine, the copy may catch up with that thread.
-        let warns = |_| matches!(bash(directory.path(), &script), (0, _, said) if said.contains("--resume adds them"));
+        let warns = |_| matches!(bash(directory.path(), &script), (0, _, said) if said.contains("overtaken the reading 10 times"));
         let has_warned = (0..20).any(warns);
         is_done.store(true, Ordering::Relaxed);
         has_warned

@@ -7,6 +7,7 @@ mod history;
 mod kept_keys;
 mod lasting;
 mod model;
+mod overtaken;
 mod reader;
 mod retention;
 mod search;

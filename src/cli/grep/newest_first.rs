@@ -5,6 +5,7 @@
 //! partition: a record with an older time than its neighbours is still found, but later.
 
 use std::collections::{BinaryHeap, VecDeque};
+use std::convert::Infallible;
 use std::io;
 use std::ops::Range;
 
@@ -55,6 +56,9 @@ struct Windows<'a, 'b> {
     key_order: &'a mut KeyOrder,
 }
 
+/// Finds the first topic that has a hit.
+struct FirstHit(Option<String>);
+
 /// Runs until the printer is full, or all partitions are read.
 pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> io::Result<()> {
     let count = pieces.len().max(1);
@@ -76,6 +80,7 @@ pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> io::Result<(
         };
         let windows: Vec<_> = all.iter_mut().filter(is_due).filter_map(Backward::begin_window).collect();
         if windows.is_empty() {
+            warn_of_later_hits(session, all);
             return Ok(());
         }
         let Session { fs, request, .. } = *session;
@@ -108,6 +113,38 @@ impl Receiver<Findings> for Windows<'_, '_> {
     /// The last hit may still need its neighbours.
     fn is_done(&self) -> bool {
         self.session.request.args.quiet && self.session.is_done()
+    }
+}
+
+/// A hit that was written during the search may have replaced an older one. Printing it now would break the order.
+fn warn_of_later_hits(session: &Session<'_>, all: Vec<Backward>) {
+    if session.request.args.quiet && session.printer.is_full() {
+        return;
+    }
+    let windows = all.into_iter().filter_map(|one| one.whole.into_later_window()).collect();
+    let mut first = FirstHit(None);
+    let Ok(()) = rounds::read(session.fs, &session.request.search, windows, &mut first);
+    if let FirstHit(Some(topic)) = first {
+        tracing::warn!(
+            "{topic} is compacted, and hits that were written during the search may have replaced older ones. \
+             Repeat the search to see them"
+        );
+    }
+}
+
+impl Receiver<Findings> for FirstHit {
+    type Error = Infallible;
+
+    fn take(&mut self, piece: &Piece, turn: Turn<Findings>) -> Result<(), Infallible> {
+        // A part that can't be read may have hits.
+        if turn.output.hits > 0 || !turn.gaps.is_empty() {
+            self.0 = Some(piece.snapshot.partition.name.topic.clone());
+        }
+        Ok(())
+    }
+
+    fn is_done(&self) -> bool {
+        self.0.is_some()
     }
 }
 

@@ -108,8 +108,10 @@ impl<'a> Session<'a> {
             plan.gaps.iter().for_each(|gap| report.add_gap(Some(lane), gap));
             let piece = if self.request.args.follow {
                 Some(plan.into_endless_piece(lane))
-            } else {
+            } else if self.bookmark.is_some() {
                 plan.into_piece(lane)
+            } else {
+                plan.into_whole_piece(lane)
             };
             pieces.extend(piece.filter(|_| !self.printer.is_satisfied(lane)));
         }

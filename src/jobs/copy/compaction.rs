@@ -1,7 +1,4 @@
-//! Keeps the cleaner from changing the keys of a copy unnoticed.
-//!
-//! The cleaner may replace a record that the copy has not read yet by one behind the planned end. So the copy goes on to a later end.
-//! The cleaner may also remove a tombstone whose value is copied. Nothing brings that back, so the user is warned.
+//! Warns if the cleaner may have removed a tombstone whose value is copied. Nothing brings such a tombstone back.
 
 use std::time::Duration;
 
@@ -11,12 +8,8 @@ use super::writing::Transfer;
 use crate::jobs::tombstones::{self, Interval};
 use crate::log::partition::Partition;
 use crate::reader::piece::Piece;
-use crate::reader::plan;
 use crate::units::{Offset, Timestamp};
 use crate::write::append::now;
-
-/// So often a copy goes on to a later end. Each further round needs another pass of the cleaner.
-const MAX_ROUNDS: usize = 10;
 
 impl Transfer<'_> {
     /// Warns before a copy goes on, so that the user can begin a new one instead.
@@ -52,7 +45,6 @@ impl Transfer<'_> {
     /// Judges a step before the state moves behind it.
     pub(super) fn judge_step(&self, step: &Step, state: &mut State) {
         let partition = &step.view.partition;
-        state.run.may_be_overtaken |= step.is_compacted && partition.has_running_broker();
         if state.run.doubts_tombstones {
             return;
         }
@@ -86,31 +78,6 @@ impl Transfer<'_> {
             let place = if self.restoring.is_some() { "the restored topic" } else { "the copy" };
             self.observer.warn(tombstones::warning(&self.source.topic, &reason, place));
         }
-    }
-
-    /// Whether the copy has to go on after its `round`, since records behind its ends may have replaced some that it lacks.
-    pub(super) fn needs_later_end(&self, state: &mut State, round: usize) -> anyhow::Result<bool> {
-        let source = self.source;
-        // A restore keeps to its plan, and warns of all new records.
-        let has_fixed_end = self.restoring.is_some() || source.bounds.has_end();
-        if !std::mem::take(&mut state.run.may_be_overtaken) || has_fixed_end || (self.observer.is_stopped)() {
-            return Ok(false);
-        }
-        let wanted = Vec::from_iter(source.views()?.into_iter().map(|view| source.wanted(view, None)));
-        let mut has_grown = false;
-        for plan in plan::plan_anew(&source.fs, &wanted) {
-            let plan = source.checked(plan)?;
-            let place = state.partitions.get(&plan.snapshot.partition.name.partition);
-            has_grown |= place.is_some_and(|place| place.next < plan.offsets.end.0);
-        }
-        if has_grown && round >= MAX_ROUNDS {
-            self.observer.warn(format!(
-                "{}: the cleaner has overtaken the copy {MAX_ROUNDS} times, so keys that were written again may be missing. \
-                 The same command with --resume adds them",
-                source.topic
-            ));
-        }
-        Ok(has_grown && round < MAX_ROUNDS)
     }
 }
 

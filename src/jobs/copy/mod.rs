@@ -9,7 +9,7 @@
 //! | `plan` | where each partition begins and ends |
 //! | `resume` | finds out which records behind the saved state are stored already |
 //! | `continuity` | checks that the source goes on from the saved state |
-//! | `compaction` | goes on to a later end, and warns of missed tombstones |
+//! | `compaction` | warns of missed tombstones |
 //! | `packing`, `loading`, `writing` | make batches of the source's records; collect them into loads; store these |
 //! | `refusal` | explains why the destination refuses a record |
 //!

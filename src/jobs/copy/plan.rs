@@ -171,7 +171,7 @@ impl Transfer<'_> {
             pieces.extend(if source.follows {
                 Some(plan.into_endless_piece(lane))
             } else {
-                plan.into_piece(lane)
+                plan.into_whole_piece(lane)
             });
         }
         if let Some(warning) = expired.message("copied") {

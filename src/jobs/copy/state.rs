@@ -107,8 +107,6 @@ pub(crate) struct Run {
     pub(crate) has_caught_up: bool,
     /// Whether the user was told that tombstones may have expired.
     pub(crate) doubts_tombstones: bool,
-    /// Whether the last attempt has met offsets that a running cleaner may have removed after its plan.
-    pub(crate) may_be_overtaken: bool,
     pub(crate) recount: Recount,
     /// The entry of `left_out` that counts the records on which `--where` has failed in this run.
     pub(crate) filter_failure: Option<String>,

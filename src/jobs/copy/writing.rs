@@ -95,13 +95,8 @@ impl Transfer<'_> {
             .map_or(Duration::ZERO, |remote| remote.cluster.settings().timeout);
         let (mut deadline, mut pauses, mut retention_ms) = (None, Pauses::new(), self.retention_ms());
         let mut before = state.records();
-        let mut round = 1;
         loop {
             let error = match self.attempt(&mut state, &mut retention_ms) {
-                Ok(Ended::Done) if self.needs_later_end(&mut state, round)? => {
-                    round += 1;
-                    continue;
-                }
                 Ok(Ended::Done) => return self.finish(&plain, state),
                 Ok(Ended::NewPartitions) => {
                     topic::prepare(self.source, self.destination, self.topic, self.request, self.observer)?;

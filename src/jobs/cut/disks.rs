@@ -165,6 +165,7 @@ impl<'a> Disks<'a> {
             let trail = if has_transactions(topic) || is_repartition_topic(topic) {
                 let snapshot = Snapshot::new(Arc::new(plan.snapshot.with_deleted_records()));
                 let stored = Plan {
+                    overtaking: None,
                     offsets: snapshot.start()?..end,
                     snapshot,
                     limit: end,

@@ -124,6 +124,7 @@ impl Restore<'_> {
             let topic = &topics[lane.topic];
             let plan::Plan { snapshot, limit, .. } = &lane.plan;
             let rest = plan::Plan {
+                overtaking: None,
                 snapshot: snapshot.clone(),
                 offsets: offsets[index].clone(),
                 limit: *limit,

@@ -85,6 +85,7 @@ impl Restore<'_> {
             remarks.faults.extend(self.add_partition(topic, &planned)?);
             let piece = |offsets| {
                 plan::Plan {
+                    overtaking: None,
                     snapshot: planned.snapshot.clone(),
                     offsets,
                     limit: NO_END,

@@ -5,6 +5,7 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
 use crate::reader::bounds::Bound;
+use crate::reader::piece::NO_END;
 use crate::reader::plan::{Few, Plan, Wanted};
 use crate::units::{PartitionId, Period};
 use crate::view::find::passing::{Filter, Passing};
@@ -118,6 +119,10 @@ impl Lane {
     pub(super) fn narrow(&self, plan: &mut Plan) {
         let in_file = self.rows().map_or_else(|| self.records.range.clone(), Rows::offsets);
         plan.offsets.start = plan.offsets.start.max(in_file.start);
+        // A table finds its own end.
+        if self.rows().is_some() || in_file.end < NO_END {
+            plan.overtaking = None;
+        }
         if in_file.end < plan.offsets.end {
             plan.offsets.end = in_file.end;
             plan.limit = in_file.end;

@@ -80,6 +80,10 @@ pub(super) fn narrow(
         read_bytes: 0,
     };
     let shortfall = search.run(fs, plans, reach);
+    // The search near the end is that of a follower, which gets all later records anyway.
+    if reach == Reach::WholeLogs {
+        search.add_later_records(fs, plans);
+    }
     // The records are chosen now, and must not count again when they are printed.
     search.verdict.key_order = None;
     for plan in plans.iter_mut().flatten() {
@@ -87,7 +91,7 @@ pub(super) fn narrow(
     }
     for Reverse((_, lane, offset)) in search.found.into_values().flatten() {
         if let Ok(plan) = &mut plans[lane] {
-            plan.offsets.start = plan.offsets.start.min(offset);
+            plan.offsets = plan.offsets.start.min(offset)..plan.offsets.end.max(offset.next());
         }
     }
     shortfall
@@ -123,6 +127,28 @@ impl Search<'_, '_> {
                 let rest =
                     NEARBY_BYTES.saturating_sub(self.read_bytes) as f64 / self.read_bytes.max(1) as f64;
                 len = len.min((searched_len as f64 * rest) as i64).max(1);
+            }
+        }
+    }
+
+    /// Searches the records that were written meanwhile, if they may have replaced older ones.
+    fn add_later_records(&mut self, fs: &Fs, plans: &mut [Result<Plan, Gap>]) {
+        let later = |(lane, plan): (_, &mut Result<Plan, Gap>)| plan.as_mut().ok()?.take_later_window(lane);
+        let pieces = Vec::from_iter(plans.iter_mut().enumerate().filter_map(later));
+        let lanes = Vec::from_iter(pieces.iter().map(|piece| piece.lane));
+        for piece in &pieces {
+            let found = self.found.entry(self.work.lanes.read()[piece.lane].file).or_default();
+            let newest = found.iter().map(|Reverse((time, ..))| *time).max().unwrap_or(BEFORE_ALL);
+            self.windows[piece.lane] =
+                Window { newest, ..Window::new(piece.offsets().start, Timestamp(i64::MAX)) };
+        }
+        let Ok(()) = rounds::read(fs, self.work, pieces, self);
+        for lane in lanes {
+            let Ok(plan) = &mut plans[lane] else { continue };
+            // The old snapshot knows nothing of later transactions.
+            match plan.snapshot.view().snapshot(plan.snapshot.isolation()) {
+                Ok(snapshot) => plan.snapshot = snapshot.listed_anew(),
+                Err(error) => self.verdict.faults.add(error.to_string()),
             }
         }
     }

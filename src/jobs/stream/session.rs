@@ -188,8 +188,10 @@ impl Session<'_> {
             }
             if self.is_endless(lane) {
                 pieces.push(plan.into_endless_piece(number));
-            } else {
+            } else if self.bookmark.is_some() {
                 pieces.extend(plan.into_piece(number));
+            } else {
+                pieces.extend(plan.into_whole_piece(number));
             }
         }
         Ok(pieces)

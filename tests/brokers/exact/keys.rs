@@ -93,7 +93,7 @@ pub(super) fn a_copy_has_a_key_that_is_written_again_and_compacted_meanwhile(clu
     let script = format!("exec topicfs copy --create -o {options} {} overtaken out", cluster.source());
     let mut copy = sh(scratch.path(), &script).stdout(Stdio::null()).stderr(Stdio::piped()).start();
     let notes = || std::fs::read_to_string(scratch.path().join("out/topicfs-notes.json")).unwrap_or_default();
-    wait_until("the copy has chosen its end", || notes().contains("is_finished"));
+    wait_until("the copy has chosen its end", || notes().contains(r#""next":"#));
     copy.signal("STOP");
     cluster.produce("overtaken", 0, "last:new\n");
     wait_until("the cleaner has removed the old value", || {
