@@ -47,5 +47,27 @@ fn backup_table_and_verify_go_on_with_the_records_that_are_left() {
     assert_eq!(offsets(read("cat.out")), table);
     let saved = bash(directory.path(), "topicfs cat -o on_damage=error b t/0/log.jsonl").1;
     assert_eq!(offsets(saved), Vec::from_iter(20..50));
+    plain_cat_of_a_partition_goes_on_after_its_first_record(&mut kafka, boot);
     ["1", "100"].into_iter().for_each(|node| _ = kafka.run(&["stop", node]));
+}
+
+fn plain_cat_of_a_partition_goes_on_after_its_first_record(kafka: &mut Kafka, boot: &str) {
+    let directory = tempfile::tempdir().unwrap();
+    kafka.run(&["create", boot, "large", "1"]);
+    let fill = format!("seq -f %01000g 0 19999 | kcat -P -b {boot} -t large -X batch.size=50000");
+    sh(directory.path(), &fill).succeed();
+    let script =
+        format!("exec topicfs cat -o max_rate=1M,cluster_timeout=5m kafka://{boot} large/0 > out 2> said");
+    let mut cat = sh(directory.path(), &script).start();
+    let read = |name| fs::read_to_string(directory.path().join(name)).unwrap_or_default();
+    wait_until("cat has printed a record", || !read("out").is_empty());
+    cat.signal("STOP");
+    kafka.run(&["delete-records", boot, "large", "19990"]);
+    cat.signal("CONT");
+    assert_eq!(cat.end().code(), Some(1), "{}", read("said"));
+    let printed = Vec::from_iter(read("out").lines().map(|line| line.parse::<usize>().unwrap()));
+    let first_deleted = printed.len() - 10;
+    assert_eq!(printed, Vec::from_iter((0..first_deleted).chain(19_990..20_000)));
+    let message = format!("large/0: retention has deleted the offsets {first_deleted}..19990 ");
+    assert!(read("said").contains(&message), "{}", read("said"));
 }

@@ -82,7 +82,7 @@ pub(super) fn a_cached_value_is_gone_when_the_cleaner_has_removed_its_tombstone(
     assert_eq!(cat("by-key/deleted").0, 1);
 }
 
-pub(super) fn a_copy_has_a_key_that_is_written_again_and_compacted_meanwhile(cluster: &Cluster) {
+pub(super) fn cat_and_copy_have_a_key_that_is_written_again_and_compacted_meanwhile(cluster: &Cluster) {
     const KEYS: usize = 3000;
     let eager = ["cleanup.policy=compact", "min.cleanable.dirty.ratio=0", "segment.ms=1"];
     cluster.run("create", &[&["overtaken", "1"], &eager[..]].concat());
@@ -90,6 +90,11 @@ pub(super) fn a_copy_has_a_key_that_is_written_again_and_compacted_meanwhile(clu
     cluster.produce("overtaken", 0, &format!("{lines}last:old\n"));
     let scratch = tempfile::tempdir().unwrap();
     let options = "max_rate=500K,cluster_timeout=5m";
+    let script = format!("exec topicfs cat --from 0 -o {options} {} overtaken > printed", cluster.source());
+    let mut cat = sh(scratch.path(), &script).start();
+    let printed = || std::fs::read_to_string(scratch.path().join("printed")).unwrap_or_default();
+    wait_until("cat has chosen its end", || !printed().is_empty());
+    cat.signal("STOP");
     let script = format!("exec topicfs copy --create -o {options} {} overtaken out", cluster.source());
     let mut copy = sh(scratch.path(), &script).stdout(Stdio::null()).stderr(Stdio::piped()).start();
     let notes = || std::fs::read_to_string(scratch.path().join("out/topicfs-notes.json")).unwrap_or_default();
@@ -101,7 +106,9 @@ pub(super) fn a_copy_has_a_key_that_is_written_again_and_compacted_meanwhile(clu
         cluster.produce("overtaken", 0, "active:new\n");
         !cluster.consume("overtaken", 0).contains("old")
     });
+    cat.signal("CONT");
     copy.signal("CONT");
+    assert!(cat.end().success() && printed().lines().nth(KEYS) == Some("new"));
     let ended = copy.output();
     assert!(ended.status.success() && !lossy(&ended.stderr).contains("compacted"), "{ended:?}");
     let table = bash(scratch.path(), "topicfs cat out overtaken/table").1;
