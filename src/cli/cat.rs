@@ -9,11 +9,12 @@ use parking_lot::Mutex;
 
 use super::args::{CatArgs, PrintArgs};
 use super::output;
-use super::paths::{file_to_print, open_for, paths_to_print, report_invalid_path};
+use super::paths::{file_to_print, open_for, paths_to_print, report_invalid_path, stands_for_log};
 use super::pretty::Look;
 use super::status::FOUND_WRONG;
 use super::stream::{Stream, print_whole};
 use crate::fs::mounted::Fs;
+use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_apart};
 use crate::fs::{gaps, narrowing};
 use crate::log::gap::Deletions;
@@ -83,12 +84,11 @@ impl Cat<'_> {
     fn print_matches(&mut self, pattern: &str, later_patterns: &[String]) -> anyhow::Result<()> {
         let fs = self.fs;
         let matches = paths_to_print(fs, pattern, &mut self.code);
-        let are_tables = matches.iter().all(|found| found.node.is_table());
-        if are_tables && matches.iter().any(|found| gaps::is_changing_table(&fs.call(), &found.node)) {
+        if may_go_stale(fs, &matches) {
             let files =
                 matches.iter().filter_map(|found| file_to_print(fs, found, self.print, &mut self.code));
             let files = Vec::from_iter(files);
-            return self.print_tables(&files);
+            return self.print_as_stream(&files);
         }
         let is_last_read = are_apart(&matches, later_patterns);
         let _step = begin_step(fs, pattern, &matches);
@@ -111,8 +111,8 @@ impl Cat<'_> {
         Ok(())
     }
 
-    /// A stream goes on after retention and compaction, where the file of a table would fail.
-    fn print_tables(&mut self, files: &[ExistingPath]) -> anyhow::Result<()> {
+    /// A stream goes on after retention and compaction, where a file would fail.
+    fn print_as_stream(&mut self, files: &[ExistingPath]) -> anyhow::Result<()> {
         let Self { fs, print, .. } = *self;
         let mut out = self.look.output(&fs.options);
         let mut lens = Vec::new();
@@ -179,6 +179,15 @@ impl Cat<'_> {
         }
         (!expired.is_empty()).then(|| ExistingPath { path: file.path.clone(), node })
     }
+}
+
+/// Whether the matches are tables or logs whose files would fail if a running broker cleaned them meanwhile.
+fn may_go_stale(fs: &Fs, matches: &[ExistingPath]) -> bool {
+    let mut nodes = matches.iter().map(|found| &found.node);
+    if nodes.clone().all(|node| node.is_log() || stands_for_log(node)) {
+        return nodes.any(|node| gaps::has_replaceable_segments(&fs.call(), node));
+    }
+    nodes.clone().all(Node::is_table) && nodes.any(|node| gaps::is_changing_table(&fs.call(), node))
 }
 
 fn begin_step(fs: &Fs, label: &str, files: &[ExistingPath]) -> Step {

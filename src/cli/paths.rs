@@ -125,7 +125,7 @@ fn without_reports(pattern: &str, mut found: Vec<ExistingPath>) -> Vec<ExistingP
     found
 }
 
-const fn stands_for_log(node: &Node) -> bool {
+pub(super) const fn stands_for_log(node: &Node) -> bool {
     matches!(node, Node::Topic(_) | Node::Partition(_) | Node::All(_))
 }
 

@@ -16,7 +16,7 @@ use crate::log::LogError;
 use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::Cluster;
-use crate::log::partition::ALL_OFFSETS;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::units::{Offset, PartitionId, Period, Timestamp, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
 
@@ -141,6 +141,16 @@ pub(crate) fn is_changing_table(call: &Call<'_>, node: &Node) -> bool {
     let may_change =
         |key: &PartitionKey| call.view(key).is_ok_and(|view| view.partition.has_running_broker());
     node.is_table() && call.partitions_in(node).iter().any(may_change)
+}
+
+/// Whether a running broker may replace the segment files of a node's logs. Its cleaner's checkpoint tells which logs are compacted.
+pub(crate) fn has_replaceable_segments(call: &Call<'_>, node: &Node) -> bool {
+    let is_cleaned =
+        |one: &Partition| !one.makes_segments() && one.is_in_use() && one.cleaned_below() > Some(Offset(0));
+    match (node.partition(), node.topic()) {
+        (Some(key), _) => call.view(key).is_ok_and(|view| is_cleaned(&view.partition)),
+        (None, topic) => topic.is_some_and(|topic| call.tree().numbered(topic).any(|one| is_cleaned(one))),
+    }
 }
 
 /// Returns the offsets that a running broker has deleted between two look-ups of a log.

@@ -139,6 +139,22 @@ fn a_reader_of_a_directory_goes_on_after_compaction_but_not_after_retention() {
 }
 
 #[test]
+fn plain_cat_goes_on_when_a_running_broker_replaces_its_segments() {
+    const REPLACE: &str = "for f in $(ls d/t-0/*.log | head -n -1); do cp $f new; mv new $f; done";
+    let directory = made_by(
+        "mkdir d; seq -f '%g:'$(printf %01000d 0) 30000 | topicfs append --create -K : -o segment.bytes=1M d t/0; \
+         printf '0\\n1\\nt 0 100\\n' > d/cleaner-offset-checkpoint",
+    );
+    for path in ["t", "t/0", "'t/*/log.csv'", "t/0/log.log"] {
+        let script = format!(
+            "set -eo pipefail; topicfs cat d {path} > expected; \
+             {WITH_BROKER} topicfs cat d {path} | (dd bs=1 count=1 status=none; {REPLACE}; cat) | cmp - expected"
+        );
+        assert_eq!(bash(directory.path(), &script), (0, String::new(), String::new()), "{path}");
+    }
+}
+
+#[test]
 fn a_salvage_warns_if_a_running_broker_has_cleaned_a_log_that_has_grown() {
     const STOPPING: &str =
         "strace -o /dev/null -e trace=mkdir,mkdirat -e inject=mkdir,mkdirat:signal=STOP:when=1";
