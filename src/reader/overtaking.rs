@@ -42,6 +42,11 @@ impl Overtaking {
             partition.known_compaction().log_end
         };
         let later = later.filter(|later| *later > end)?;
+        // An answer shows its gaps a moment before its end. The reader itself reports a failure.
+        if partition.log_end().is_ok_and(|known| known < later) {
+            partition.forget_end();
+            let _ = partition.confirm_end(None);
+        }
         self.moves += 1;
         Some(later)
     }

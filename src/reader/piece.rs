@@ -136,6 +136,10 @@ impl Piece {
             );
             return Some(Gap::at(self.snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text));
         }
+        // After a gap at the old end, the cursor has passed a batch without showing it.
+        if self.cursor.next > self.cursor.end {
+            self.cursor.skip_to(self.cursor.end);
+        }
         self.cursor.end = later;
         self.limit = self.limit.max(later);
         self.progress = Progress::Open;

@@ -30,7 +30,9 @@ fn overtaking_cluster() -> SimulatedCluster {
         }
         let change = |logs: &mut [Log]| {
             logs[0].append(vec![record(0, RECORDS, 0).with_key("moved")]);
-            logs[0].compact(|record| record.offset == OLD);
+            // A gap at the old end makes a reader look at the batch after it.
+            logs[0]
+                .compact(|record| record.offset == OLD || (RECORDS - 50..RECORDS).contains(&record.offset));
         };
         state.change = Some((1, Box::new(change)));
     });
@@ -100,7 +102,7 @@ fn a_program_gets_the_later_record() {
         offsets.extend((record.key() == Some(b"moved")).then(|| record.offset()));
         ControlFlow::Continue(())
     });
-    assert_eq!((visited.unwrap().records(), offsets), (6000, vec![RECORDS]));
+    assert_eq!((visited.unwrap().records(), offsets), (5950, vec![RECORDS]));
 }
 
 #[test]
@@ -116,8 +118,8 @@ fn an_export_has_the_keys_of_one_state_of_each_log() {
     }
 }
 
-/// Returns the last line of a `cat`, during which a key is written again and `clean` runs. A full pipe holds the reader back.
-fn last_line_after(clean_options: &str) -> String {
+/// Returns the short lines of a `cat`, during which a key is written again and `clean` runs. A full pipe holds the reader back.
+fn short_lines_after(clean_options: &str) -> String {
     const APPEND: &str = "topicfs append --create -K : -o segment.bytes=1M d t/0";
     const LARGE: &str = "seq -f '%g:'$(printf %01000d 0)";
     let directory = made_by(&format!("mkdir d; ({LARGE} 80000; echo moved:old) | {APPEND}"));
@@ -129,13 +131,14 @@ fn last_line_after(clean_options: &str) -> String {
     sh(directory.path(), "test $(topicfs cat d t | wc -l) -lt 82003").succeed();
     let ended = cat.output();
     assert!(ended.status.success(), "{}", ended.status);
-    lossy(&ended.stdout).lines().last().unwrap().to_owned()
+    // The first line is cut.
+    Vec::from_iter(lossy(&ended.stdout).lines().skip(1).filter(|line| line.len() < 1000)).join(" ")
 }
 
 #[test]
 fn a_reader_of_a_directory_goes_on_after_compaction_but_not_after_retention() {
-    assert_eq!(last_line_after("cleanup.policy=compact,min.cleanable.dirty.ratio=0"), "later");
-    assert_eq!(last_line_after("cleanup.policy=delete,retention.bytes=80000000"), "old");
+    assert_eq!(short_lines_after("cleanup.policy=compact,min.cleanable.dirty.ratio=0"), "new later");
+    assert_eq!(short_lines_after("cleanup.policy=delete,retention.bytes=80000000"), "old");
 }
 
 #[test]

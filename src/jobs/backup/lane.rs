@@ -342,7 +342,7 @@ impl Lane {
         let events = std::mem::take(&mut open.events);
         let (segment, finished) = publisher.finish(open, &self.id(), self.attempt.log.link);
         self.attempt.segments.push(self.attempt.log.add(&segment, &events));
-        if self.attempt.withheld.is_some() {
+        if self.attempt.withheld.is_some() || !self.attempt.has_met_compaction {
             return publisher.publish(finished);
         }
         self.attempt.withheld = Some(finished);

@@ -18,6 +18,7 @@ use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
+use crate::view::caches::spool::HUGE_BYTES;
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::ahead::{BlockToRender, Reader};
 use crate::view::files::measuring::Goal;
@@ -278,16 +279,16 @@ impl RecordFile {
     /// # Errors
     /// If a segment can't be read. [`ViewError::Damaged`] at damage, if the user has asked for errors there.
     pub fn read(&self, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), ViewError> {
-        self.read_noting(at, len, out, &mut Printed(None))
+        self.read_noting(at, len, out, None)
     }
 
-    /// Moves `printed` with the bytes that it appends, even if it fails later.
+    /// With `printed`, it reads on to the end of a block, and notes that place even if it fails later.
     fn read_noting(
         &self,
         at: u64,
         len: usize,
         out: &mut ReplyBytes,
-        printed: &mut Printed,
+        mut printed: Option<&mut Printed>,
     ) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out.own());
         let snapshot = &self.snapshot()?;
@@ -301,7 +302,7 @@ impl RecordFile {
             let next = at + (out.len() + len - goal) as u64;
             let was_final = known.is_some() || Self::is_final(snapshot, &part);
             if known.is_none_or(|known| part_start + known > next) {
-                match self.read_part(snapshot, &part, next - part_start, goal, out, printed) {
+                match self.read_part(snapshot, &part, next - part_start, goal, out, printed.as_deref_mut()) {
                     // If the segment was sealed meanwhile, first read the records that came before that. If not,
                     // nothing behind it may be read yet.
                     Ok(PartRead::Ended) if !was_final => {
@@ -401,7 +402,7 @@ impl RecordFile {
         at: u64,
         goal: usize,
         out: &mut ReplyBytes,
-        printed: &mut Printed,
+        mut printed: Option<&mut Printed>,
     ) -> Result<PartRead, ViewError> {
         let (map, format) = (&part.map, self.format);
         if !part.is_entered.swap(true, Ordering::Relaxed) {
@@ -429,10 +430,14 @@ impl RecordFile {
             let below = in_file.block.last().next().min(self.current_end(snapshot));
             part.continuity.check_within_segment(&self.view.partition, below)?;
             let from = to_index(at - in_file.start);
-            let to = to_index(end - in_file.start).min(from.saturating_add(goal - out.len()));
+            let room =
+                if printed.is_some() && in_file.len() <= HUGE_BYTES { usize::MAX } else { goal - out.len() };
+            let to = to_index(end - in_file.start).min(from.saturating_add(room));
             map.share(snapshot, format, &in_file, from..to, out)?;
             at += (to - from) as u64;
-            *printed = Printed((at == end).then_some(below));
+            if let Some(printed) = &mut printed {
+                printed.0 = (at == end).then_some(below);
+            }
             if at == in_file.end {
                 in_file.block.count_as_passed();
             }

@@ -8,7 +8,7 @@ use crate::units::{Offset, TopicPartition};
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::error::ViewError;
 
-/// The offset before which all records are printed. `None` in the middle of a block, where a line may be cut.
+/// The offset before which all records are printed. `None` in the middle of a huge block, where a line may be cut.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Printed(pub(super) Option<Offset>);
 
@@ -30,7 +30,7 @@ impl Printed {
 }
 
 impl RecordFile {
-    /// Like [`Self::read`], for a caller that prints all bytes in their order.
+    /// Like [`Self::read`], for a caller that prints all bytes in their order. It may return more than `len` bytes.
     pub(crate) fn read_remaining(
         &self,
         at: u64,
@@ -38,7 +38,7 @@ impl RecordFile {
         printed: &mut Printed,
     ) -> Result<Remaining, ViewError> {
         let (mut out, mut reached) = (ReplyBytes::default(), *printed);
-        match self.read_noting(at, len, &mut out, &mut reached) {
+        match self.read_noting(at, len, &mut out, Some(&mut reached)) {
             // The next read meets the error again.
             Err(ViewError::Log(LogError::Stale { .. })) if !out.is_empty() => {}
             Err(stale @ ViewError::Log(LogError::Stale { .. })) => {
