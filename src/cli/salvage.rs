@@ -72,7 +72,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     if let Some(partition) = ends.first_overtaken() {
         eprintln!(
             "topicfs: the broker has compacted {} during the salvage, so keys that were written again meanwhile may be missing. \
-             Other such partitions are not named. Stop the broker, and salvage again",
+             Other such partitions are not named. Stop the broker, and salvage again with another --out",
             Printable(&partition.name)
         );
     }

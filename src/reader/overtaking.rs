@@ -42,7 +42,7 @@ impl Overtaking {
             partition.known_compaction().log_end
         };
         let later = later.filter(|later| *later > end)?;
-        // An answer shows its gaps a moment before its end. The reader itself reports a failure.
+        // The gaps of a fetch response are noted a moment before its high watermark. If this request fails, so does the next read.
         if partition.log_end().is_ok_and(|known| known < later) {
             partition.forget_end();
             let _ = partition.confirm_end(None);

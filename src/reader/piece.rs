@@ -131,12 +131,13 @@ impl Piece {
         let later = overtaking.later_end(&self.snapshot.partition, self.cursor.end)?;
         if overtaking.has_moved_too_often() {
             let text = format!(
-                "the cleaner has overtaken the reading {} times, so keys that were written again meanwhile may be missing",
+                "the cleaner has overtaken the reading {} times, so keys that were written again meanwhile may be missing. \
+                 For a copy, --resume adds them",
                 Overtaking::MAX_MOVES
             );
             return Some(Gap::at(self.snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text));
         }
-        // After a gap at the old end, the cursor has passed a batch without showing it.
+        // After a gap at the old end, the cursor has passed the next batch without showing it.
         if self.cursor.next > self.cursor.end {
             self.cursor.skip_to(self.cursor.end);
         }

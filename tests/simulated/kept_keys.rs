@@ -205,7 +205,7 @@ fn a_large_log_gets_a_warning_instead_of_a_second_download() {
 
 #[test]
 #[ignore = "reads hundreds of partitions"]
-fn a_thousand_partitions_share_the_requests_of_theirsecond_reading() {
+fn a_thousand_partitions_share_the_requests_of_their_second_reading() {
     let cluster = compacted(1000);
     cluster.with(|state| state.round_trip = Duration::from_millis(40));
     for job in JOBS {
@@ -296,7 +296,7 @@ fn a_copy_ends_although_the_cleaner_keeps_overtaking_it() {
             }
         });
         // On a crowded machine, the copy may catch up with that thread.
-        let warns = |_| matches!(bash(directory.path(), &script), (0, _, said) if said.contains("overtaken the reading 10 times"));
+        let warns = |_| matches!(bash(directory.path(), &script), (0, _, said) if said.contains("overtaken the reading 10 times") && said.contains("--resume adds them"));
         let has_warned = (0..20).any(warns);
         is_done.store(true, Ordering::Relaxed);
         has_warned

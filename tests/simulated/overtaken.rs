@@ -3,8 +3,9 @@
 use std::io::Read;
 use std::ops::ControlFlow;
 use std::process::Stdio;
+use std::time::Duration;
 
-use super::tombstones::{Case, clean_once};
+use super::tombstones::{Case, clean_once, compacted};
 use crate::common::process::{Run, lossy};
 use crate::common::script::{bash, made_by, sh};
 use crate::common::simulated::{Log, SimulatedCluster, record};
@@ -89,6 +90,10 @@ fn an_end_that_the_user_has_named_stays() {
 fn a_backward_search_warns_only_of_a_later_hit() {
     let (status, _, said) = run("grep --newest-first --in key moved $S t");
     assert!(status == 1 && said.contains("Repeat the search"), "{said}");
+    let (status, output, _) = run(
+        "grep --newest-first --in key moved $S t; topicfs grep --newest-first --in key moved --format txt $S t",
+    );
+    assert_eq!((status, &*output), (0, NEW));
     assert_eq!(run("grep --newest-first --in key absent $S t"), (1, String::new(), String::new()));
 }
 
@@ -115,6 +120,35 @@ fn an_export_has_the_keys_of_one_state_of_each_log() {
             format!("topicfs cat --from 0 --format jsonl {} t | {LAST_OF_KEYS}", case.cluster.spec());
         let (status, table, said) = bash(case.directory.path(), &script);
         assert!((status, &*said) == (0, "") && case.has_values(&table), "seed {seed}: {said}");
+    }
+}
+
+#[test]
+#[ignore = "reads hundreds of partitions"]
+fn a_thousand_partitions_share_the_requests_for_their_later_ends() {
+    for words in [
+        "cat --committed --key new $S t",
+        "tail --committed -n 1000 --key new $S t",
+        "copy --create $S t d >/dev/null; topicfs cat --key new d t",
+    ] {
+        let (cluster, directory) = (compacted(1000), tempfile::tempdir().unwrap());
+        let write =
+            |(partition, log): (_, &mut Log)| log.append(vec![record(partition, 15, 0).with_key("new")]);
+        cluster.with(|state| {
+            state.round_trip = Duration::from_millis(40);
+            state.fetch_max_bytes = 100_000;
+            state.configs.push(("delete.retention.ms", "86400000".to_owned()));
+            state.change =
+                Some((1, Box::new(move |logs: &mut [Log]| logs.iter_mut().enumerate().for_each(write))));
+        });
+        let (status, output, said) =
+            bash(directory.path(), &format!("S={}; topicfs {words}", cluster.spec()));
+        // The partitions in the first answer of each broker may be read before the change.
+        let (records, traffic) = (output.lines().count(), cluster.take_traffic());
+        assert!(
+            status == 0 && records > 850 && traffic.requests < 200,
+            "{words}: {records}, {traffic:?}: {said}"
+        );
     }
 }
 
@@ -176,5 +210,9 @@ fn a_salvage_warns_if_a_running_broker_has_cleaned_a_log_that_has_grown() {
         );
         let (status, _, said) = bash(directory.path(), &script);
         assert_eq!((status, said.contains("has compacted t-0")), (0, change == both), "{script}: {said}");
+        let again = format!(
+            "topicfs salvage {flag} d --out again >/dev/null; cmp <(topicfs cat d t) <(topicfs cat again t)"
+        );
+        assert_eq!(bash(directory.path(), &again), (0, String::new(), String::new()));
     }
 }

@@ -112,7 +112,7 @@ pub(super) struct Attempt {
     pub(super) log: Log,
     pub(super) segments: Vec<SavedSegment>,
     pub(super) open: Option<OpenSegment>,
-    /// Waits for the verdict on tombstones. If this process dies first, the next one can adopt no segment from here on, and so no doubt.
+    /// Stays unpublished while a tombstone may be missing. If this process dies, the next attempt finds a hole here, and reads the log again.
     withheld: Option<FinishedSegment>,
     pub(super) trail: Trail,
     /// When this process has begun the log, and the origin of its records. `None` if it has older ones.

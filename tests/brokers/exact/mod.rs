@@ -34,7 +34,7 @@ const HARMLESS: [Case; 8] = [
     ("added partitions", topics::readers_of_all_partitions_get_those_that_are_added),
     ("index of keys", keys::the_index_outlives_transactions_elections_and_the_cleaner),
     ("missed tombstone", keys::a_cached_value_is_gone_when_the_cleaner_has_removed_its_tombstone),
-    ("overtaken copy", keys::cat_and_copy_have_a_key_that_is_written_again_and_compacted_meanwhile),
+    ("overtaken readers", keys::cat_and_copy_have_a_key_that_is_written_again_and_compacted_meanwhile),
     ("late records", topics::a_period_has_its_late_records_or_says_what_was_not_searched),
 ];
 
