@@ -12,7 +12,7 @@ use serde_json::json;
 use super::args::BackupArgs;
 use super::columns;
 use super::job::{Interruption, print_faults, warn_of_read_rate};
-use super::ls::human;
+use super::ls::{human, with_unit};
 use super::messages::{counted, result_bytes};
 use super::source_losses;
 use super::status::FOUND_WRONG;
@@ -21,10 +21,14 @@ use crate::jobs::backup::draft::Request;
 use crate::jobs::backup::listing::{self, Listing};
 use crate::jobs::backup::pruning::Plan;
 use crate::jobs::backup::run::{self, Outcome};
+use crate::jobs::backup::uploading::{self, Uploaded};
+use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
+use crate::jobs::shard::Shard;
+use crate::log::archive::Access;
 use crate::log::backup::directory::Writers;
 use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::{Keep, Run, Summary};
+use crate::log::backup::manifest::{Check, Keep, Run, Summary};
 use crate::log::backup::names::{RunNumber, shown_run};
 use crate::log::backup::opening::Wanted;
 use crate::log::backup::store::Store;
@@ -64,13 +68,17 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         grace: args.grace,
         forget: args.forget.clone(),
     };
-    let store = open_store(args, args.destination.as_deref().unwrap_or_default())?;
+    let (store, _) = open_store(args, args.destination.as_deref().unwrap_or_default())?;
     sys::raise_open_files_limit();
     let (source, config) = args.options.load_for(&args.source)?;
     warn_of_read_rate(&config);
     let fs = open_uncached(&source, &config)?;
     check_apart(&fs, &store)?;
     let store = Arc::new(store);
+    if let Some(shard) = args.shard {
+        let upload = |observer: Observer<'_>| uploading::upload(&fs, &store, &request, shard, observer);
+        return Ok(report_shard(args, shard, &Interruption::default().observe(upload)?));
+    }
     let Outcome { run, topics, endangered_runs, faults, is_removal_stopped, removed_runs, deleted_files } =
         Interruption::default().observe(|observer| run::take(&fs, &store, &request, observer))?;
     print_faults("not saved", &faults);
@@ -79,7 +87,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let new_losses = Vec::from_iter(topics.source_losses.iter().filter(|loss| loss.noticed_by == run.number));
     source_losses::report(&new_losses, &topics, &run.kept, &store.root);
     source_losses::report_last_states(&topics, &run.kept);
-    print_runs(args, &[run], &new_losses);
+    print_runs(args, std::slice::from_ref(&run), run.check.as_ref(), &new_losses);
     if removed_runs > 0 || deleted_files > 0 {
         eprintln!(
             "removed {}, and deleted {} whose grace period is over",
@@ -93,11 +101,39 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(if faults.is_empty() { 0 } else { FOUND_WRONG }))
 }
 
+fn report_shard(args: &BackupArgs, shard: Shard, uploaded: &Uploaded) -> ExitCode {
+    let Uploaded { run, partitions, segments, bytes, faults } = uploaded;
+    print_faults("not uploaded", faults);
+    result_bytes(if args.json {
+        let line = json!({
+            "shard": shard.index,
+            "shards": shard.count,
+            "next_run": run,
+            "partitions": partitions,
+            "new_segments": segments,
+            "new_bytes": bytes,
+            "faults": faults,
+        });
+        format!("{line}\n")
+    } else {
+        format!(
+            "shard {shard} has uploaded {} of {} for run {run}\n",
+            with_unit(*bytes),
+            counted(*partitions, "partition")
+        )
+    });
+    eprintln!(
+        "topicfs: nothing is committed yet. After all shards have ended, repeat the command without --shard"
+    );
+    ExitCode::from(if faults.is_empty() { 0 } else { FOUND_WRONG })
+}
+
 pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
-    let store = Arc::new(open_store(args, &args.source)?);
-    let Listing { runs, kept, topics, errors } = listing::list(&store)?;
+    let (store, access) = open_store(args, &args.source)?;
+    let store = Arc::new(store);
+    let Listing { runs, check, kept, topics, errors } = listing::list(&store, access.runs, access.as_of)?;
     let losses = Vec::from_iter(topics.recoverable_losses(&kept));
-    print_runs(args, &runs, &losses);
+    print_runs(args, &runs, check.as_ref(), &losses);
     if !args.json {
         source_losses::report(&losses, &topics, &kept, &store.root);
         source_losses::report_last_states(&topics, &kept);
@@ -116,7 +152,7 @@ pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 }
 
 pub(super) fn prune(args: &BackupArgs) -> anyhow::Result<ExitCode> {
-    let store = Arc::new(open_store(args, &args.source)?);
+    let store = Arc::new(open_store(args, &args.source)?.0);
     let keep = args.keep.context("--prune needs --keep")?;
     let plan = Interruption::default().observe(|observer| Plan::new(&store, keep, args.grace, observer))?;
     report_spared(&plan.kept);
@@ -195,7 +231,7 @@ fn numbers(runs: &[RunNumber]) -> String {
     }
 }
 
-fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<Store> {
+fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<(Store, Access)> {
     let (place, config) = if args.list || args.prune {
         args.options.load_for(place)
     } else {
@@ -223,7 +259,7 @@ fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<Store> {
     if args.single_writer {
         store.writers = Writers::Single;
     }
-    Ok(store)
+    Ok((store, access))
 }
 
 /// A broker doesn't start with an unknown directory among its partitions.
@@ -240,8 +276,8 @@ fn check_apart(source: &Fs, store: &Store) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_runs(args: &BackupArgs, runs: &[Run], losses: &[&SourceLoss]) {
-    let last_check = runs.iter().rev().find_map(|run| run.check.as_ref());
+fn print_runs(args: &BackupArgs, runs: &[Run], last_check: Option<&Check>, losses: &[&SourceLoss]) {
+    let last_check = last_check.or_else(|| runs.iter().rev().find_map(|run| run.check.as_ref()));
     let mut losses = losses.to_vec();
     let lines = runs.iter().map(|Run { number, times, check, summary, .. }| {
         let damaged = last_check.is_some_and(|check| check.is_damaged(*number));

@@ -89,6 +89,7 @@ fn open_both(args: &DiffArgs) -> anyhow::Result<[(Catalog, Options); 2]> {
     let open = |spec: &str| {
         let (spec, config) = args.options.resolve(spec, &common)?;
         let mut options = config.into_owned().options;
+        super::paths::want_only(&mut options, &args.partitions);
         let access = opening::archive_access(&options);
         options.archives.as_of.take_if(|_| common.options.archives.as_of.is_some());
         anyhow::Ok((options.open_source(&spec, &access)?, options))

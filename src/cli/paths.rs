@@ -18,8 +18,9 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::node::{Item, Node};
 use crate::fs::names::walk::ExistingPath;
-use crate::log::archive::narrowing::WantedTopics;
+use crate::fs::options::Options;
 use crate::log::pattern::{Pattern, has_wildcards, warning_of_copies};
+use crate::log::wanted::WantedTopics;
 use crate::view::formats::format::Format;
 
 /// The words of `head` and `tail` that are no flags.
@@ -86,22 +87,27 @@ fn place_of(found: &ExistingPath) -> Place {
     (found.node.topic().cloned(), found.node.partition().map(|key| key.label.clone()))
 }
 
-/// Opens a SOURCE for a command that reads only these paths, or topics. Of a large tiered store, only their topics are listed.
+/// Opens a SOURCE for a command that reads only these paths, or topics. Of a backup or a large tiered store, only their topics are opened.
 pub(super) fn open_for<'a>(
     source: &str,
     config: &Config,
     paths: impl IntoIterator<Item = &'a String>,
 ) -> anyhow::Result<Arc<Fs>> {
+    let mut config = config.clone();
+    want_only(&mut config.options, paths);
+    mount::open(source, &config)
+}
+
+/// Lets the source leave out the topics that these paths don't name.
+pub(super) fn want_only<'a>(options: &mut Options, paths: impl IntoIterator<Item = &'a String>) {
     let topic_of = |path: &String| {
         let name = path.split('/').find(|name| !["", "."].contains(name))?;
         (!has_wildcards(name)).then(|| ViewName::parse(name).label.to_owned())
     };
     let named: Option<Vec<_>> = paths.into_iter().map(topic_of).collect();
-    let mut config = config.clone();
-    let schemas = config.options.schemas_topic.clone();
-    config.options.archives.wanted =
+    let schemas = options.schemas_topic.clone();
+    options.archives.wanted =
         named.filter(|named| !named.is_empty()).map(|named| WantedTopics { named, schemas });
-    mount::open(source, &config)
 }
 
 /// Like [`existing_paths`], for a command that prints records.

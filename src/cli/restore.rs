@@ -13,6 +13,7 @@ use super::earlier_runs::{self, Advice};
 use super::job::{Interruption, load_sides, print_faults};
 use super::ls::with_unit;
 use super::messages::{counted, result_bytes};
+use super::paths::want_only;
 use super::report::print_json;
 use super::restore_steps::Steps;
 use super::status::FOUND_WRONG;
@@ -35,11 +36,12 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     sys::share_arenas();
     let interruption = if args.execute { Interruption::catch()? } else { Interruption::default() };
     let begun = Instant::now();
-    let [(source_spec, source_config), (spec, config)] =
+    let [(source_spec, mut source_config), (spec, config)] =
         load_sides(&args.options, &args.source, &args.destination)?;
     let request = request(args, &source_config)?;
     // A directory is refused, so none is locked.
     let destination = own::destination(&spec, &config, |_, _| Ok(Vec::new()))?;
+    want_only(&mut source_config.options, &args.selection.topics);
     let source = open_uncached(&source_spec, &source_config)?;
     let advice = source.source.backup().map(|run| earlier_runs::advise(args, run, &request.selection));
     let advice = advice.transpose()?.unwrap_or_default();
@@ -57,6 +59,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
             print_plan(&plan, args);
             print_offsets(&plan, &request);
             print_transactions(&plan);
+            print_unread(&plan);
             print_caveats(&plan, &wording);
         }
         if !plan.remarks.obstacles.is_empty() {
@@ -110,6 +113,11 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
     };
     let renames: BTreeMap<_, _> = args.rename.iter().cloned().collect();
     ensure!(renames.len() == args.rename.len(), "--rename: a topic is renamed twice");
+    let only = args.only.as_deref().map(|stage| match stage {
+        "topics" => Stage::Topics,
+        "groups" => Stage::Groups,
+        _ => Stage::Acls,
+    });
     Ok(Request {
         selection: Selection::new(&args.selection.topics, &args.selection.exclude)?,
         renames,
@@ -118,7 +126,7 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
         resume: args.resume,
         restores_groups: !args.no_groups,
         registers_schemas: args.register_schemas,
-        restores_acls: args.acls,
+        restores_acls: args.acls || only == Some(Stage::Acls),
         allows_expired: (!args.allow_expired.is_empty())
             .then(|| Selection::new(&args.allow_expired, &[]))
             .transpose()?,
@@ -126,7 +134,9 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
         keeps_offsets: args.keep_offsets,
         cuts_disks: args.cut,
         is_interim: args.interim,
-        only: args.only.as_ref().map(|stage| if stage == "topics" { Stage::Topics } else { Stage::Groups }),
+        only,
+        shard: args.shard,
+        scans_all: args.scan,
     })
 }
 
@@ -145,6 +155,7 @@ fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>, advice: &[Advice
                 "overdue_records": extent.overdue,
                 "older_records_left_out": extent.older_left_out,
                 "cut_records": extent.cut_records,
+                "unread_bytes": extent.unread_bytes,
                 "offsets_change": if request.keeps_offsets { !filling.exact_from.is_empty() } else { extent.is_moved },
                 "fillers": filling.count,
                 "exact_from": filling.exact_from,
@@ -258,6 +269,15 @@ fn print_offsets(plan: &Plan, request: &Request) {
             counted(count, "filler"),
             with_unit(bytes),
             count.div_ceil(FILLERS_PER_SECOND)
+        );
+    }
+}
+
+fn print_unread(plan: &Plan) {
+    if let bytes @ 1.. = plan.topics.iter().map(|topic| topic.extent.unread_bytes).sum() {
+        println!(
+            "the plan has not read {} of segments, which the backup describes. The load reports corrupt ones, and --scan finds them now",
+            with_unit(bytes)
         );
     }
 }

@@ -63,7 +63,12 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
         let cluster = config.options.cluster_settings(&spec)?;
         specs.push((spec, cluster, archive_access(&config.options)));
     }
+    let is_limited = specs.iter().any(|(_, _, access)| access.runs.is_limited());
     let sources = Sources::open(specs, options)?;
+    anyhow::ensure!(
+        !is_limited || sources.catalogs.iter().any(|source| source.backup().is_some()),
+        "-o last_runs and -o runs_since choose the runs of a backup, and SOURCE is none"
+    );
     let mut total = Counts::default();
     let mut out = io::BufWriter::new(Stdout);
     for file in &sources.files {
@@ -105,8 +110,13 @@ fn check(
     out: &mut (impl Write + Send),
     total: &mut Counts,
     mut evidence: Option<&mut Evidence>,
-) -> io::Result<()> {
-    let plan = Plan::new(source);
+) -> anyhow::Result<()> {
+    let mut plan = Plan::new(source);
+    for limit in plan.limit_runs()? {
+        if !args.quiet && matches!(args.format, ReportFormat::Text) {
+            eprintln!("topicfs: {limit}");
+        }
+    }
     let threads = source.archives.crew().threads;
     let mut result = Ok(());
     plan.run(threads, &|_| (), &mut |report| {
@@ -118,7 +128,7 @@ fn check(
             evidence.add(&report.problems);
         }
     });
-    result
+    Ok(result?)
 }
 
 /// Prints the problems of a report and adds its counts to `total`.

@@ -1,5 +1,6 @@
 //! The options for buckets, backups and encrypted segments.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use jiff::tz::TimeZone;
@@ -66,11 +67,32 @@ pub(super) const AS_OF: Texts<Config> = Texts {
     syntax: "=TIME",
     is_list: false,
     show: |config| config.options.archives.as_of.iter().cloned().collect(),
-    set: |config, time| {
-        if time.is_some_and(|time| argument(time, &Clock::now(TimeZone::UTC)).is_none()) {
-            return Err("expected a time such as 2026-11-28T10:05, yesterday, last-1h or @1795391861".into());
-        }
-        config.options.archives.as_of = time.map(str::to_owned);
+    set: |config, time| set_time(&mut config.options.archives.as_of, time),
+};
+
+pub(super) const RUNS_SINCE: Texts<Config> = Texts {
+    syntax: "=TIME",
+    is_list: false,
+    show: |config| config.options.archives.runs_since.iter().cloned().collect(),
+    set: |config, time| set_time(&mut config.options.archives.runs_since, time),
+};
+
+pub(super) const LAST_RUNS: Texts<Config> = Texts {
+    syntax: "=N",
+    is_list: false,
+    show: |config| config.options.archives.last_runs.iter().map(ToString::to_string).collect(),
+    set: |config, text| {
+        let count = text.map(str::parse::<NonZeroUsize>).transpose();
+        config.options.archives.last_runs =
+            count.map_err(|_| "expected a whole number from 1")?.map(usize::from);
         Ok(())
     },
 };
+
+fn set_time(option: &mut Option<String>, time: Option<&str>) -> Result<(), String> {
+    if time.is_some_and(|time| argument(time, &Clock::now(TimeZone::UTC)).is_none()) {
+        return Err("expected a time such as 2026-11-28T10:05, yesterday, last-1h or @1795391861".into());
+    }
+    *option = time.map(str::to_owned);
+    Ok(())
+}

@@ -31,6 +31,8 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
             "s3.list_interval",
             "tiered_key",
             "as_of",
+            "last_runs",
+            "runs_since",
             "nocut",
         ],
     ),

@@ -381,6 +381,16 @@ pub(super) const KEYS: &[Key<Config>] = &[
         Kind::Texts(archives::AS_OF),
     ),
     key(
+        "last_runs",
+        "limit `verify` and `backup --list` to so many runs of a backup",
+        Kind::Texts(archives::LAST_RUNS),
+    ),
+    key(
+        "runs_since",
+        "limit them to the runs from this time on; as_of ends the period",
+        Kind::Texts(archives::RUNS_SINCE),
+    ),
+    key(
         "nocut",
         "ignore a backup's consistent cut; transactions may be partial",
         of_mount!(Flag, options.archives.nocut),

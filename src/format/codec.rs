@@ -19,7 +19,7 @@ pub enum Codec {
 
 impl Codec {
     /// The codec's number in the attributes.
-    pub(super) const fn number(self) -> u8 {
+    pub(crate) const fn number(self) -> u8 {
         match self {
             Self::None => 0,
             Self::Gzip => 1,

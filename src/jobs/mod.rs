@@ -15,6 +15,7 @@
 //! | `splits` | divides topics into pieces for other processes |
 //! | `bookmark` | remembers how far a command has printed |
 //! | `selection` | the topics that patterns select |
+//! | `shard` | the share of one process in a backup or a restore |
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
 //! | `handover` | reads the groups again if their coordinators change |
 //! | `continuity` | finds out whether a log still goes on from a batch |
@@ -43,6 +44,7 @@ mod refused_configs;
 pub(crate) mod removals;
 pub(crate) mod restore;
 pub(crate) mod selection;
+pub(crate) mod shard;
 pub(crate) mod splits;
 pub(crate) mod status;
 pub(crate) mod stream;

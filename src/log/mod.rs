@@ -9,6 +9,7 @@
 //! | [`archive`] | opens tar files, buckets and backups |
 //! | `backup`, `notes` | our own formats: the files of a backup; the notes of a copy |
 //! | `pattern` | the names and patterns by which users choose partitions; all commands share this matcher |
+//! | `wanted` | the only topics that a command reads |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
 //! | `cleaner` | how long a broker keeps the tombstones of a topic |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
@@ -46,6 +47,7 @@ pub mod segment;
 pub mod sidecar;
 pub mod source;
 pub mod transactions;
+pub(crate) mod wanted;
 
 pub use crate::storage::error::LogError;
 #[doc(hidden)]

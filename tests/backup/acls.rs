@@ -84,6 +84,16 @@ fn they_come_back_as_they_were_and_a_new_name_widens_none() {
 
     change_all(kafka, "--remove --force");
     listed(kafka, boot, 0);
+    session.says(
+        0,
+        "topicfs restore b/run-2 $K --execute --resume --shard 0/1",
+        "with --only acls in the place of --shard",
+    );
+    session.run("topicfs restore b/run-2 $K --execute --resume --only acls");
+    assert_eq!(listed(kafka, boot, ACLS.len()), saved);
+
+    change_all(kafka, "--remove --force");
+    listed(kafka, boot, 0);
     session.run("topicfs restore b $K --execute --acls --rename payments=public-payments");
     listed(kafka, boot, 6);
     let matching = tool(kafka, boot, "--list --topic public-payments --resource-pattern-type match");

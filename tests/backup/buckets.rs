@@ -95,3 +95,28 @@ fn uploads_wait_for_a_slow_gateway_but_not_for_a_dead_one() {
     front.answer(|head, answer| (!head.contains(".log ")).then_some(answer));
     session.says(2, "add u 1 5; topicfs backup -o cluster_timeout=2s d $B", "has given no usable answer");
 }
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn a_listing_in_another_order_hides_neither_a_run_nor_a_file() {
+    let Some(session) = Session::with_bucket() else { return };
+    let front = &session.store.as_ref().unwrap().front;
+    // The check of so many runs lists their directories in several parts.
+    session.run("for n in $(seq 40); do add t $n $n; topicfs backup d $B; done");
+    front.answer(|head, answer| {
+        let text = lossy(&answer);
+        let listed =
+            text.find("<Contents>").zip(text.rfind("</Contents>")).filter(|_| head.contains("list-type"));
+        let Some((start, last)) = listed else { return Some(answer) };
+        let end = last + "</Contents>".len();
+        let reversed = String::from_iter(
+            Vec::from_iter(text[start..end].split_inclusive("</Contents>")).into_iter().rev(),
+        );
+        Some([&text[..start], &reversed, &text[end..]].concat().into())
+    });
+    let said = session.run("add t 41 41; topicfs backup --json d $B 2>&1; holds 1 41 $B/history t");
+    assert!(
+        said.contains(r#"{"run":41,"#) && said.contains(r#""new_segments":1,"#) && !said.contains("missing"),
+        "{said}"
+    );
+}

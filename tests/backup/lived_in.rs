@@ -120,6 +120,72 @@ fn check_drill(kafka: &mut Kafka, session: Session, restore: &str, expected: &[V
     broker.stop(kafka);
 }
 
+/// Starts a shard slowly, and kills it once `has_begun` succeeds.
+fn kill_shard(session: &Session, command: &str, has_begun: &str) {
+    let mut shard =
+        session.command(&format!("exec {command} -o max_rate=256K")).stdout(Stdio::null()).start();
+    wait_until("the shard is at work", || session.command(has_begun).outcome().0 == 0);
+    assert!(!shard.has_ended(), "{command}");
+    shard.signal("KILL");
+    shard.end();
+}
+
+/// The commands of `docs/shards.md`. The applications are at work during the backup.
+#[test]
+#[ignore = "needs a JVM"]
+fn shards_back_it_up_and_restore_it_although_one_of_each_is_killed() {
+    let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
+    let cluster = LivedIn::start(&mut kafka, 200);
+    let boot = cluster.boot();
+    let session = Session::new().with("OLD", format!("kafka://{boot}")).with("BACKUP", "b");
+    let manual = document("docs/shards.md");
+    let [save, restore, ..] = scripts(&manual)[..] else { panic!("the page has two blocks") };
+    kafka.run(&["create", boot, "bulk", "1,2,3,1", "retention.ms=-1"]);
+    session.run(&format!(
+        "for n in 0 1 2 3; do seq -f %0999g 6000 | kcat -P -b {boot} -X batch.size=100000 -t bulk -p $n; done"
+    ));
+    kill_shard(
+        &session,
+        "topicfs backup $OLD b --shard 1/4 -o segment.bytes=200K",
+        "ls b/data/*/bulk-*/*.log",
+    );
+    cluster.work();
+    session.run(save);
+    assert_eq!(listed(&session, "complete"), [true]);
+    assert_eq!(listed(&session, "transactions")[0]["verdict"], "consistent");
+    kafka.run(&["close-bank"]);
+    let bulk = consume(&mut kafka, boot, "bulk");
+    let transfers = kafka.run(&["consume", boot, "transfers", "at-7"]);
+    cluster.stop(&mut kafka);
+
+    let broker = Broker::with(&mut kafka, PROPERTIES);
+    broker.start(&mut kafka);
+    let session = session.with("NEW", format!("kafka://{}", broker.boot)).with("RUN", "b/run-1");
+    session.says(2, "topicfs restore b $NEW --shard 0/4", "as in the SOURCE b/run-1");
+    // The largest topic goes to the first shard. Its state is lost, as on another machine.
+    kill_shard(
+        &session,
+        "topicfs restore $RUN $NEW --shard 0/4 --execute --resume",
+        "topicfs head -n 1 $NEW bulk | grep -q .",
+    );
+    let steps = session.run(&format!("rm -r state\n{restore}"));
+    assert!(
+        steps.matches("until all 4 shards have exited").count() == 4 && !steps.contains("Start the app"),
+        "{steps}"
+    );
+    assert!(consume(&mut kafka, &broker.boot, "bulk") == bulk);
+    // The applications have gone on after the run.
+    let [old, new] = [transfers, kafka.run(&["consume", &broker.boot, "transfers", "at-7"])]
+        .map(|partitions| serde_json::from_value::<Vec<Vec<Value>>>(partitions).unwrap());
+    assert!(!new.concat().is_empty() && old.iter().zip(&new).all(|(old, new)| old.starts_with(new)));
+
+    session.run("add _schemas 1 1; add y 1 1; topicfs backup d c");
+    session.says(2, "topicfs restore c/run-1 $NEW --shard 1/2", "Restore the topic _schemas alone");
+    session.run("topicfs restore c/run-1 $NEW _schemas --execute; for n in 0 1; do topicfs restore c/run-1 $NEW --shard $n/2 --execute; done");
+    assert_eq!(consume(&mut kafka, &broker.boot, "y").concat().len(), 1);
+    broker.stop(&mut kafka);
+}
+
 #[test]
 #[ignore = "needs a JVM"]
 fn twenty_runs_in_a_row_are_complete_and_the_drill_passes() {

@@ -9,6 +9,10 @@
 //! | `accidents`, `earlier_runs` | records that the source loses; the plan of a restore leads to them |
 //! | `losses`, `pruning` | files that a backup loses; `--prune`, clocks and space |
 //! | `history` | all runs as one source |
+//! | `summaries` | readers get the same with and without them, and need few requests |
+//! | `slices` | the check of a large backup; limits for `--list` and `verify` |
+//! | `shards` | `backup --shard`, and attempts that resume |
+//! | `described` | the plan of a restore is the same with and without reading the segments |
 //! | `stores` | shares, gateways and servers with other habits than MinIO |
 //! | `lived_in` | a real cluster with applications at work |
 //! | `bank` | the consistent cut of that cluster; `jobs/cut` has the seeded model |
@@ -27,6 +31,7 @@ mod acls;
 mod bank;
 mod buckets;
 mod crashes;
+mod described;
 mod drill;
 mod earlier_runs;
 mod flatten;
@@ -43,8 +48,11 @@ mod proof;
 mod pruning;
 pub mod restore;
 mod runs;
+mod shards;
+mod slices;
 mod sources;
 mod stores;
+mod summaries;
 mod verdicts;
 mod year;
 

@@ -11,6 +11,7 @@ use super::Session;
 use super::earlier_runs::{CONSUME, advice};
 use super::law::{append, change, session_of, table, visible};
 use super::restore::PROPERTIES;
+use super::summaries::assert_same_without_summaries;
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::model::Numbers;
 use crate::common::mounted::has;
@@ -209,6 +210,12 @@ impl Year {
             }
         }
         (0..PARTITIONS).filter(|_| reads_all).for_each(|partition| self.check_history(partition, &listed));
+        if reads_all {
+            assert_same_without_summaries(
+                &self.session,
+                "topicfs cat -o cache=off b/history 't/*/log.jsonl'",
+            );
+        }
     }
 
     /// The history has each record of a whole run, unless it names a truncation after that run.

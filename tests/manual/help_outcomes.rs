@@ -140,7 +140,9 @@ pub const OUTCOMES: &[Outcome] = &[
     example("test.properties", "same $cluster orders $new_cluster orders"),
     example("copy --create", "same $cluster orders saved orders"),
     example("backup --keep", "same $cluster orders s3://backups/prod orders"),
+    example("--list -o last_runs", "lines 2"),
     example("backup --list", "lines 3"),
+    example("backup --shard", "printed 'shard 0/4 has uploaded .* for run 3'"),
     example("backup --prune", "printed 'run'"),
     example("topicfs backup", "same $cluster payments /srv/backup payments").after("old_backup"),
     example("restore --execute --acls", "printed 'ALLOW\\|allow' && topicfs topics $new_cluster orders | grep -q forever"),
@@ -154,6 +156,7 @@ pub const OUTCOMES: &[Outcome] = &[
         .after("cp -r data/orders-0 data/payments-0 .; corrupt .").ends(End::Status(1)),
     // The sample data has no metadata log.
     example("verify /etc/kafka", "said 'will start, and drop records of 13 partitions'").after(SINGLE_NODE).ends(End::Status(1)),
+    example("verify -o last_runs", "said ' 0 problems'").after("old_backup"),
     example("topicfs verify", "said ' 0 problems'"),
     example("dump --print-data-log", "printed 'payload: {.order'").after("cp -r data/orders-0 data/meta.properties ."),
     example("dump --verify-index-only", "printed 'Dumping orders-0/.*timeindex'"),

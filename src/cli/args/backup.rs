@@ -10,10 +10,11 @@ use super::sections::{Sources, below_flags};
 use super::shared::OptionArgs;
 use crate::cli::report::ReportArgs;
 use crate::config::parse_duration;
+use crate::jobs::shard::Shard;
 
 /// `topicfs backup`
 #[derive(Debug, Args)]
-#[command(after_help = below_flags(Sources::All, &["schema_registry", "ssh", "s3.endpoint", "s3.profile"], BACKUP_EXAMPLES))]
+#[command(after_help = below_flags(Sources::All, &["schema_registry", "last_runs", "runs_since", "ssh", "s3.endpoint", "s3.profile"], BACKUP_EXAMPLES))]
 pub struct BackupArgs {
     /// What to back up, usually a live cluster; see "Sources" below. It is only read. With --list or --prune, this is the backup
     pub(crate) source: String,
@@ -35,6 +36,9 @@ pub struct BackupArgs {
     /// Fetch all records again, for example after `verify` has found a corrupt file
     #[arg(long)]
     pub(crate) anew: bool,
+    /// Only upload share I of N, from 0/N on. After all shards have ended, a run without this flag adopts their files and commits
+    #[arg(long, value_name = "I/N", conflicts_with_all = ["anew", "forget", "list", "prune"])]
+    pub(crate) shard: Option<Shard>,
     /// Promise that runs never overlap, for an object store without conditional writes (If-None-Match). Two runs at once could destroy the backup
     #[arg(long)]
     pub(crate) single_writer: bool,
@@ -81,6 +85,12 @@ pub struct RestoreArgs {
     /// Continue where an earlier restore has stopped
     #[arg(long)]
     pub(crate) resume: bool,
+    /// Only restore share I of N, from 0/N on. The shards divide whole topics by their size. SOURCE must name a run, as in BACKUP/run-42
+    #[arg(long, value_name = "I/N", conflicts_with_all = ["acls", "only"])]
+    pub(crate) shard: Option<Shard>,
+    /// Let the plan read all segments of a backup, so that it finds corrupt ones before the load
+    #[arg(long)]
+    pub(crate) scan: bool,
     /// Give a topic another name; may be repeated
     #[arg(long, value_name = "OLD=NEW", value_parser = renaming)]
     pub(crate) rename: Vec<(String, String)>,
@@ -105,8 +115,8 @@ pub struct RestoreArgs {
     /// End each partition before its first open transaction, so that --resume can continue from a later run
     #[arg(long)]
     pub(crate) interim: bool,
-    /// Load no records, because you move them with `salvage --flatten`. Create the topics before that move, and set the offsets of the groups after it
-    #[arg(long, value_name = "STAGE", value_parser = ["topics", "groups"])]
+    /// Load no records, because you move them with `salvage --flatten`. Create the topics before that move, and set the offsets of the groups after it. `acls` only creates the ACLs, as after --shard
+    #[arg(long, value_name = "STAGE", value_parser = ["topics", "groups", "acls"])]
     #[arg(conflicts_with_all = ["to", "interim", "keep_offsets", "offsets_file", "register_schemas"])]
     pub(crate) only: Option<String>,
     /// Register the schemas that the destination's registry lacks, and rewrite the ids in values

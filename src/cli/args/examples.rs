@@ -211,6 +211,8 @@ Examples:
   topicfs backup kafka://localhost:9092 /srv/backup
   topicfs backup --keep 30d prod.properties s3://backups/prod
   topicfs backup --list /srv/backup
+  topicfs backup --list -o last_runs=1 /srv/backup
+  topicfs backup --shard 0/4 kafka://localhost:9092 /srv/backup   # a quarter of the next run
   topicfs backup --prune --keep 7d /srv/backup      # print the plan
   topicfs cat -o as_of=last-2h /srv/backup orders   # read the backup as it was two hours ago
   topicfs grep 4711 /srv/backup/history             # search the records of all runs
@@ -266,6 +268,7 @@ Examples:
   topicfs verify --json data-a data-b | jq -r 'select(.severity == \"problem\") | .kind'
   topicfs verify -q orders-0 payments-0/00000000000000000647.log
   topicfs verify payments-0/00000000000000000647.index
+  topicfs verify -o last_runs=24 /srv/backup     # the files that the newest runs need
 
 The exit status is 1 if there is a problem.";
 

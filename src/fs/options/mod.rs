@@ -25,6 +25,7 @@ use crate::fs::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::live::settings_with;
 use crate::log::LogError;
 use crate::log::archive::{self, ArchiveOptions};
+use crate::log::backup::scope::RunScope;
 use crate::log::keys::KeySpace;
 use crate::storage::cache::contents;
 use crate::storage::files::page_cache;
@@ -172,8 +173,17 @@ impl Options {
         let (options, route) = (self.archives.clone(), self.client.route.clone());
         let clock = Clock::now(self.of_topic("").timezone);
         // A time that the timezone lacks chooses no run, rather than the newest.
-        let as_of = options.as_of.as_ref().map(|text| argument(text, &clock).unwrap_or(Timestamp::NONE));
-        archive::Access { as_of, options, route, timeout: self.cluster_timeout, room: self.unpack_room() }
+        let time = |text: &String| argument(text, &clock).unwrap_or(Timestamp::NONE);
+        let as_of = options.as_of.as_ref().map(time);
+        let runs = RunScope { count: options.last_runs, since: options.runs_since.as_ref().map(time) };
+        archive::Access {
+            as_of,
+            runs,
+            options,
+            route,
+            timeout: self.cluster_timeout,
+            room: self.unpack_room(),
+        }
     }
 
     /// Returns where segments may be unpacked: in the cache's directory, or in the system's temporary directory.

@@ -18,6 +18,7 @@ use crate::inspect::verify::segment::{self, SegmentReport};
 use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
 use crate::log::backup::check;
+use crate::log::backup::names::RunNumber;
 use crate::log::backup::opening::OpenRun;
 use crate::log::partition::Places;
 use crate::log::problem::{Kind, Problem};
@@ -35,7 +36,8 @@ pub struct Plan {
     jobs: Vec<Job>,
     /// Numbers of jobs and their segments. A partition without segments, or of a live cluster, has one item.
     work: Vec<(usize, Option<usize>)>,
-    backups: Vec<Arc<OpenRun>>,
+    /// Each with the runs whose files are compared with their checksums.
+    backups: Vec<(Arc<OpenRun>, Vec<RunNumber>)>,
     cluster: Option<Cluster>,
     unchecked: Unchecked,
 }
@@ -88,10 +90,28 @@ impl Plan {
             top,
             jobs,
             work,
-            backups: source.archives.backups.clone(),
+            backups: source
+                .archives
+                .backups
+                .iter()
+                .map(|run| (run.clone(), run.runs.numbers().collect()))
+                .collect(),
             cluster,
             unchecked: Unchecked::default(),
         }
+    }
+
+    /// Obeys `last_runs` and `runs_since`. Returns a sentence for each backup whose other runs are left out.
+    pub(crate) fn limit_runs(&mut self) -> Result<Vec<String>, LogError> {
+        let mut limits = Vec::new();
+        for (run, numbers) in &mut self.backups {
+            let all = std::mem::replace(numbers, run.scope.select(&run.runs, run.stamp.number)?);
+            if let Some((first, last)) = numbers.first().zip(numbers.last()).filter(|_| *numbers != all) {
+                let root = run.runs.store.root.display();
+                limits.push(format!("{root}: only the files of the runs {first} to {last} are checked"));
+            }
+        }
+        Ok(limits)
     }
 
     /// Bytes of logs to read.
@@ -105,8 +125,8 @@ impl Plan {
 
     /// Checks everything with `threads` threads, and calls `emit` with each partition's report in order.
     pub fn run(self, threads: usize, progress: Progress<'_>, emit: &mut (dyn FnMut(Report) + Send)) {
-        for run in &self.backups {
-            check::check(&run.runs).into_iter().for_each(|problem| emit(Report::of([problem])));
+        for (run, numbers) in &self.backups {
+            check::check(&run.runs, numbers).into_iter().for_each(|problem| emit(Report::of([problem])));
         }
         emit(Report::of(self.top.iter().cloned()));
         let _step = Step::begin("verifying", self.total());

@@ -1,9 +1,11 @@
 //! Collects the batches of a turn as they are: also markers, aborted and empty ones.
 
-use crate::format::batch::{Batch, Limits};
+use super::facts::{self, Keys};
+use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::occupancy::Occupancy;
 use crate::format::recut;
 use crate::log::LogError;
+use crate::log::backup::facts::RecordFacts;
 use crate::log::backup::names::SegmentName;
 use crate::log::backup::topics::LastBatch;
 use crate::log::transactions::events::TxnEvent;
@@ -13,7 +15,8 @@ use crate::view::records::visible::BatchDamage;
 
 const TURN_BYTES: usize = 1 << 20;
 
-pub(super) struct Collecting;
+/// It has an entry for each lane whose batches get their [`RecordFacts`].
+pub(super) struct Collecting<'a>(pub(super) &'a [Keys]);
 
 #[derive(Default)]
 pub(super) struct Batches {
@@ -29,6 +32,7 @@ pub(super) struct BatchFacts {
     /// Whether compaction has removed some of its records.
     pub(super) is_thinned: bool,
     pub(super) event: Option<TxnEvent>,
+    pub(super) records: Option<RecordFacts>,
 }
 
 impl Batches {
@@ -55,7 +59,8 @@ impl Batches {
             let part = Batch::peek(&bytes[start..]).ok()?;
             let event = event.map(|event| TxnEvent { offset: offsets.start, ..event });
             let occupancy = Occupancy { first: offsets.start, ..Occupancy::of_header(&part.header)? };
-            parts.push(BatchFacts::new(&part, occupancy, event));
+            let records = facts::of_batch(&part, Keys::Checked, &mut Decoder::default(), &self.limits);
+            parts.push(BatchFacts::new(&part, occupancy, event, records));
         }
         self.bytes.splice(position..position + len, bytes);
         self.facts.splice(index..=index, parts);
@@ -70,7 +75,12 @@ impl Batches {
 }
 
 impl BatchFacts {
-    fn new(batch: &Batch<'_>, occupancy: Occupancy, event: Option<TxnEvent>) -> Self {
+    fn new(
+        batch: &Batch<'_>,
+        occupancy: Occupancy,
+        event: Option<TxnEvent>,
+        records: Option<RecordFacts>,
+    ) -> Self {
         let header = &batch.header;
         let last = LastBatch::of(header);
         let name = SegmentName {
@@ -81,11 +91,11 @@ impl BatchFacts {
             has_transactions: header.is_transactional,
             ..SegmentName::empty(occupancy.first)
         };
-        Self { len: batch.bytes.len(), name, is_thinned: occupancy.is_thinned(), event }
+        Self { len: batch.bytes.len(), name, is_thinned: occupancy.is_thinned(), event, records }
     }
 }
 
-impl Work for Collecting {
+impl Work for Collecting<'_> {
     type Output = Batches;
 
     const DONE: &'static str = "saved";
@@ -104,7 +114,7 @@ impl Work for Collecting {
 
     fn add(
         &self,
-        InBatch { reader, batch, workspace, .. }: InBatch<'_>,
+        InBatch { lane, reader, batch, workspace, .. }: InBatch<'_>,
         batches: &mut Batches,
     ) -> Result<Option<BatchDamage>, LogError> {
         let last = batch.header.last_offset;
@@ -112,7 +122,10 @@ impl Work for Collecting {
         let occupancy = reader.occupancy(batch, &mut workspace.decoder)?.unwrap_or(unreadable);
         batches.limits = reader.segment.limits();
         let event = TxnEvent::of(batch, &mut workspace.decoder, &batches.limits);
-        batches.facts.push(BatchFacts::new(batch, occupancy, event));
+        let keys = self.0.get(lane);
+        let records =
+            keys.and_then(|keys| facts::of_batch(batch, *keys, &mut workspace.decoder, &batches.limits));
+        batches.facts.push(BatchFacts::new(batch, occupancy, event, records));
         batches.bytes.extend_from_slice(batch.bytes);
         Ok(None)
     }

@@ -73,7 +73,7 @@ fn compare(draft: &DraftRun<'_>, lanes: &[&mut Lane]) -> Vec<Finding> {
         }
     }
     draft.observer.begin("comparing", pieces.iter().map(|piece| count(&piece.offsets())).sum());
-    let Ok(()) = rounds::read(draft.fs, &Collecting, pieces, &mut comparison);
+    let Ok(()) = rounds::read(draft.fs, &Collecting(&[]), pieces, &mut comparison);
     comparison.findings
 }
 

@@ -8,14 +8,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::batches::{BatchFacts, Batches};
+use super::facts::Keys;
+use super::journal::Entry;
 use super::leftovers::Leftovers;
-use super::segment::{FinishedSegment, OpenSegment, Publisher};
-use crate::fs::mounted::Fs;
+use super::segment::{OpenSegment, Publisher};
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::cut::trail::Trail;
-use crate::jobs::tombstones::Interval;
 use crate::log::LogError;
 use crate::log::backup::inventory::{LogId, SavedSegment};
+use crate::log::backup::names;
 use crate::log::backup::topics::{DEFAULT_TOMBSTONE_TIME, Log, Succession, Topic};
 use crate::log::cleaner::Cleaner;
 use crate::log::gap::{Cause, Deletions, Gap};
@@ -33,6 +34,7 @@ pub(super) struct Lane {
     pub(super) empty: Log,
     pub(super) segment_bytes: u64,
     pub(super) cleaner: Cleaner,
+    pub(super) keys: Keys,
     /// Whether Kafka Streams deletes the records that it has processed.
     pub(super) is_purged: bool,
     pub(super) precedence: Precedence,
@@ -112,14 +114,18 @@ pub(super) struct Attempt {
     pub(super) log: Log,
     pub(super) segments: Vec<SavedSegment>,
     pub(super) open: Option<OpenSegment>,
-    /// Stays unpublished while a tombstone may be missing. If this process dies, the next attempt finds a hole here, and reads the log again.
-    withheld: Option<FinishedSegment>,
     pub(super) trail: Trail,
-    /// When this process has begun the log, and the origin of its records. `None` if it has older ones.
-    begun: Option<(Instant, u64)>,
+    /// When the log was begun, and the origin of its records. `None` if it has older ones.
+    pub(super) begun: Option<(Instant, u64)>,
+    /// Is in the name of each new segment, so that the next attempt can look up `begun`.
+    random: u32,
     has_met_compaction: bool,
+    /// The reason why compacted offsets in the current turn may have had a tombstone.
+    pub(super) risk: Option<String>,
     /// Whether the current turn has met compacted offsets.
     is_turn_compacted: bool,
+    /// Whether a tombstone may be missing. The links of the segments then tell that to the next attempt, in case this one dies.
+    is_in_doubt: bool,
     /// Losses whose end only the next batch tells.
     open_losses: Vec<Loss>,
 }
@@ -155,6 +161,10 @@ impl Lane {
                 longer.into_iter().chain(saved.map(|saved| (saved, Vec::new()))).chain(anew).collect()
             }
             Step::CatchUp => vec![(self.attempt.log.clone(), self.attempt.segments.clone())],
+            // Another process may have met the same compaction behind the saved log.
+            Step::Anew if self.attempt.log.since_run != self.empty.since_run => {
+                Vec::from_iter(with_leftovers(self.empty_at(offsets.start)))
+            }
             _ => Vec::new(),
         };
         all.retain(|(log, _)| log.start <= offsets.start && log.end <= offsets.end);
@@ -211,7 +221,12 @@ impl Lane {
         }
         let (log, segments) = beginning.unwrap_or_else(|| (self.empty_at(start), Vec::new()));
         let log = Log { leader_epoch: self.empty.leader_epoch, ..log };
-        self.attempt = Attempt { log, segments, trail, begun, ..Attempt::default() };
+        self.attempt =
+            Attempt { log, segments, trail, begun, random: names::random() as u32, ..Attempt::default() };
+        if self.step == Step::Anew {
+            // From here on, this step would mean that the new attempt is given up too.
+            self.step = Step::GoOn;
+        }
         // The names of leftovers don't tell whether their batches were compacted.
         if !is_catching_up && !self.attempt.segments.is_empty() && self.seam().is_some() {
             self.note_unseen_compaction(self.attempt.log.end);
@@ -265,7 +280,7 @@ impl Lane {
         }
         // Batches are written together, up to the end of a segment.
         let mut unwritten = 0..0;
-        for BatchFacts { len, name, is_thinned, event } in &batches.facts {
+        for BatchFacts { len, name, is_thinned, event, records } in &batches.facts {
             let expected = self.attempt.end();
             let is_lost = self.attempt.close_losses(expected..name.base);
             let is_compacted = *is_thinned || name.base > expected && !is_lost;
@@ -295,9 +310,9 @@ impl Lane {
             };
             let open = match &mut self.attempt.open {
                 Some(open) => open,
-                none => none.insert(publisher.begin(base)?),
+                none => none.insert(publisher.begin(base, self.attempt.random)?),
             };
-            open.note(name);
+            open.note(name, *records);
             event.inspect(|event| open.events.add(*event));
             let whole = if *is_thinned { name.end } else { name.base }..name.end;
             self.attempt.trail.add(whole, name.last_epoch, *event);
@@ -314,6 +329,7 @@ impl Lane {
         self.precedence = self.precedence.min(Precedence::Compacted);
         self.attempt.has_met_compaction = true;
         self.attempt.is_turn_compacted = true;
+        self.attempt.is_in_doubt |= self.attempt.risk.is_some();
         // A stricter limit would never let the backup of a busy topic end. [`Self::take_risk`] tells the user of the rest.
         let limit = self.cleaner.tombstone_time.unwrap_or(DEFAULT_TOMBSTONE_TIME);
         self.attempt.begun.is_some_and(|(begun, _)| self.step != Step::CatchUp || begun.elapsed() < limit)
@@ -325,10 +341,9 @@ impl Lane {
     }
 
     /// Returns the reason why a tombstone may have been among the compacted offsets of the last turn.
-    pub(super) fn take_risk(&mut self, fs: &Fs) -> Option<String> {
+    pub(super) fn take_risk(&mut self) -> Option<String> {
         let is_kept = std::mem::take(&mut self.attempt.is_turn_compacted) && self.step != Step::Anew;
-        let (begun, origin) = self.attempt.begun.filter(|_| is_kept)?;
-        Interval::in_first_pass(fs, &self.view.partition, origin, begun.elapsed())?.risk(fs, self.cleaner)
+        self.attempt.risk.take().filter(|_| is_kept)
     }
 
     fn note_unseen_compaction(&mut self, end: Offset) {
@@ -340,18 +355,13 @@ impl Lane {
     pub(super) fn end_segment(&mut self, publisher: &Publisher<'_>) -> anyhow::Result<()> {
         let Some(mut open) = self.attempt.open.take() else { return Ok(()) };
         let events = std::mem::take(&mut open.events);
-        let (segment, finished) = publisher.finish(open, &self.id(), self.attempt.log.link);
-        self.attempt.segments.push(self.attempt.log.add(&segment, &events));
-        if self.attempt.withheld.is_some() || !self.attempt.has_met_compaction {
-            return publisher.publish(finished);
-        }
-        self.attempt.withheld = Some(finished);
+        let id = self.id();
+        let Attempt { log, segments, begun, is_in_doubt, .. } = &mut self.attempt;
+        let link = if *is_in_doubt { names::doubted(log.link) } else { log.link };
+        let segment = log.add(&publisher.publish(open, &id, link)?, &events);
+        publisher.note(&id, Entry::new(segment.clone(), log, *begun))?;
+        segments.push(segment);
         Ok(())
-    }
-
-    /// Publishes the segment that [`Self::end_segment`] has withheld.
-    pub(super) fn release(&mut self, publisher: &Publisher<'_>) -> anyhow::Result<()> {
-        self.attempt.withheld.take().map_or(Ok(()), |segment| publisher.publish(segment))
     }
 
     /// Notes the record with which the log ends, if it is in these batches. Only a live cluster may send it in another batch later.

@@ -4,14 +4,18 @@ use std::sync::Arc;
 
 use crate::log::LogError;
 use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::Run;
+use crate::log::backup::manifest::{Check, Run};
 use crate::log::backup::opening::with_way_out;
 use crate::log::backup::runs::Runs;
+use crate::log::backup::scope::{RunScope, last_begun_by};
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
+use crate::units::Timestamp;
 
 pub(crate) struct Listing {
     pub(crate) runs: Vec<Run>,
+    /// The last check of the files. It may be later than these runs.
+    pub(crate) check: Option<Check>,
     pub(crate) kept: Kept,
     /// The topics of the newest run.
     pub(crate) topics: Topics,
@@ -19,14 +23,26 @@ pub(crate) struct Listing {
     pub(crate) errors: Vec<LogError>,
 }
 
-pub(crate) fn list(store: &Arc<Store>) -> Result<Listing, LogError> {
+/// `as_of` ends a limited `scope`.
+pub(crate) fn list(
+    store: &Arc<Store>,
+    scope: RunScope,
+    as_of: Option<Timestamp>,
+) -> Result<Listing, LogError> {
     let all = Runs::open_existing(store)?;
+    let last = match as_of.filter(|_| scope.is_limited()) {
+        Some(time) => last_begun_by(&all, time)?.unwrap_or(0),
+        None => all.last,
+    };
+    let numbers = scope.select(&all, last)?;
     let mut errors = Vec::new();
-    let runs =
-        all.read(all.numbers()).filter_map(|run| run.map_err(|error| errors.push(error)).ok()).collect();
+    let runs = all
+        .read(numbers.into_iter())
+        .filter_map(|run| run.map_err(|error| errors.push(error)).ok())
+        .collect();
     let topics = all.newest.as_ref().map(|newest| store.read(&newest.contents.topics)).transpose();
     let topics = topics.map_err(|error| errors.push(with_way_out(&all, error)));
     let mut topics: Topics = topics.ok().flatten().unwrap_or_default();
     topics.infer_losses(all.last);
-    Ok(Listing { runs, kept: all.kept, topics, errors })
+    Ok(Listing { runs, check: all.newest.and_then(|newest| newest.check), kept: all.kept, topics, errors })
 }

@@ -1,4 +1,4 @@
-//! Checks that a backup still has its files, and makes up for those that it has lost.
+//! Makes up for the files that a backup has lost.
 //!
 //! | lost | remedy |
 //! |---|---|
@@ -22,26 +22,7 @@ use crate::log::backup::survey::{Replaceable, Survey};
 use crate::log::backup::topics::Topics;
 use crate::log::notes::Loss;
 use crate::threads::side_by_side::Crew;
-use crate::units::{Offset, Timestamp};
-
-/// Each run checks a backup up to these sizes, which takes well under a second.
-const SMALL_DIRECTORY_FILES: usize = 20_000;
-const SMALL_BUCKET_FILES: usize = 3000;
-const SMALL_BUCKET_RUNS: usize = 200;
-/// Half a day, so that a daily timer which is a minute early still checks.
-const CHECK_INTERVAL_MS: i64 = 12 * 3600 * 1000;
-
-pub(super) fn is_check_due(runs: &Runs, now: Timestamp) -> bool {
-    let Some((newest, check)) = runs.newest.as_ref().and_then(|run| Some((run, run.check.as_ref()?))) else {
-        return true;
-    };
-    let files = check.files + newest.summary.new_segments;
-    let is_small = match runs.store.remote {
-        Some(_) => files <= SMALL_BUCKET_FILES && runs.numbers().count() <= SMALL_BUCKET_RUNS,
-        None => files <= SMALL_DIRECTORY_FILES,
-    };
-    is_small || !(0..CHECK_INTERVAL_MS).contains(&now.0.saturating_sub(check.time_ms.0))
-}
+use crate::units::Offset;
 
 /// Notes the lost segments in the logs that need them.
 pub(super) fn mark_lost_segments(topics: &mut Topics, inventory: &Inventory, survey: &Survey) {

@@ -6,12 +6,16 @@ use super::draft::DraftRun;
 use super::segment::{OpenSegment, Publisher};
 use crate::log::LogError;
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, Starts};
+use crate::log::backup::names;
 use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::topics::Log;
 use crate::threads::side_by_side::Crew;
 
 /// So many small segments fit into a full one.
 const MERGED_SEGMENTS: usize = 64;
+/// The partitions that are merged at once, and the parts of each that are fetched at once. Together they fill a bucket's connections.
+const CREW: Crew = Crew::of(6);
+const PARTS_CREW: Crew = Crew::of(16);
 
 impl DraftRun<'_> {
     pub(super) fn merge_small_segments(&mut self) -> anyhow::Result<()> {
@@ -34,27 +38,29 @@ impl DraftRun<'_> {
         }
         let needed: Starts = due.iter().map(|(id, log)| (id.clone(), log.start)).collect();
         let earlier = Inventory::read(self.store, &self.inventories, &needed)?;
+        let mut merges = Vec::new();
+        for (id, log) in due {
+            let all = [earlier.of(&id), self.new_segments.of(&id)].concat();
+            let parts = adjacent_end(&all, std::mem::take(&mut log.small_segments).min(MERGED_SEGMENTS));
+            merges.extend((parts.len() > 1).then(|| (id, log, parts.to_vec())));
+        }
+        let mut merges = merges.into_iter();
         Publisher::run(self.store, self.number, |publisher| {
-            for (id, log) in due {
-                let all = [earlier.of(&id), self.new_segments.of(&id)].concat();
-                let parts = adjacent_end(&all, std::mem::take(&mut log.small_segments).min(MERGED_SEGMENTS));
-                let [first, _, ..] = parts else { continue };
-                let mut merged = publisher.begin(first.name.base)?;
-                match or_damage(join(self.store, &id, parts, &mut merged))? {
-                    // No later run must take it for the next segment, so it is linked to none.
-                    Ok(()) => {
-                        let aborted = parts.iter().flat_map(|part| &part.aborted).copied().collect();
-                        let (segment, finished) = publisher.finish(merged, &id, 0);
-                        publisher.publish(finished)?;
-                        self.new_segments.add(&id, SavedSegment { aborted, ..segment });
+            CREW.in_order(
+                || (),
+                |()| merges.next(),
+                |(), (id, log, parts)| (merge(self.store, publisher, &id, &parts), id, log),
+                |(merged, id, log)| {
+                    match merged? {
+                        Ok(segment) => self.new_segments.add(&id, segment),
+                        Err(damage) => {
+                            self.observer.warn(damage);
+                            log.lacks_files = true;
+                        }
                     }
-                    Err(damage) => {
-                        self.observer.warn(damage);
-                        log.lacks_files = true;
-                    }
-                }
-            }
-            Ok(())
+                    Ok(())
+                },
+            )
         })
     }
 }
@@ -69,16 +75,25 @@ fn adjacent_end(all: &[SavedSegment], count: usize) -> &[SavedSegment] {
     &last[last.windows(2).rposition(is_break).map_or(0, |before| before + 1)..]
 }
 
-fn join(
+/// Publishes one segment with these parts. The inner error says that a part is lost.
+fn merge(
     store: &Store,
+    publisher: &Publisher<'_>,
     log: &LogId,
     parts: &[SavedSegment],
-    merged: &mut OpenSegment,
-) -> Result<(), LogError> {
-    parts.iter().for_each(|part| merged.note(&part.name));
-    Crew::FOR_REQUESTS.each(
+) -> anyhow::Result<Result<SavedSegment, LogError>> {
+    let mut merged = publisher.begin(parts[0].name.base, names::random() as u32)?;
+    parts.iter().for_each(|part| merged.note(&part.name, part.facts));
+    let written = PARTS_CREW.each(
         parts,
         |part| store.get_checked(&log.file(part)),
         |bytes| merged.draft.write(&bytes?),
-    )
+    );
+    if let Err(damage) = or_damage(written)? {
+        return Ok(Err(damage));
+    }
+    // No later run must take it for the next segment, so it is linked to none.
+    let segment = publisher.publish(merged, log, 0)?;
+    let aborted = parts.iter().flat_map(|part| &part.aborted).copied().collect();
+    Ok(Ok(SavedSegment { aborted, ..segment }))
 }

@@ -9,7 +9,7 @@
 //! | `draft` | the run while it is made |
 //! | `topics` | decides what becomes of each topic |
 //! | `acls` | saves the ACLs |
-//! | `mending` | checks the backup's files, and makes up for lost ones |
+//! | `checking`, `mending` | checks the backup's files; makes up for lost ones |
 //! | `orphans` | keeps the segments whose documents are lost |
 //! | `partitions` | prepares the partitions, and adds them to the run |
 //! | `compaction` | finds saved records that the cleaner has removed |
@@ -19,10 +19,13 @@
 //! | `rounds` | reads the groups and the partitions until they belong together, and cuts them |
 //! | `waves` | reads the partitions, some at a time |
 //! | `lane` | one partition: where it goes on, and what it lacks |
-//! | `batches` | the reader's work with each batch |
+//! | `batches`, `facts` | the reader's work with each batch; what a restore needs to know of it |
 //! | `segment` | writes segments, and publishes them in the background |
-//! | `leftovers` | the segments of an attempt that has died |
+//! | `leftovers`, `journal` | the segments of shards, and of an attempt that has died; their description |
+//! | `resuming` | goes on in a compacted partition behind such segments |
+//! | `uploading` | `--shard` |
 //! | `merging` | joins small segments |
+//! | `summarising` | brings the summaries up to date |
 //! | `expiry`, `removal` | chooses the runs that `--keep` removes; deletes their files |
 //! | `shortening` | makes a shorter `--keep` wait |
 //! | `pruning` | `--prune` |
@@ -32,12 +35,15 @@
 mod accidents;
 mod acls;
 mod batches;
+mod checking;
 mod compaction;
 mod coverage;
 mod deletions;
 pub(crate) mod draft;
 pub(crate) mod earlier_runs;
 mod expiry;
+mod facts;
+mod journal;
 mod lane;
 mod leftovers;
 pub(crate) mod listing;
@@ -47,11 +53,14 @@ mod orphans;
 mod partitions;
 pub(crate) mod pruning;
 mod removal;
+mod resuming;
 mod rounds;
 pub(crate) mod run;
 mod segment;
 mod shortening;
 mod shrinking;
 pub(super) mod streams;
+mod summarising;
 mod topics;
+pub(crate) mod uploading;
 mod waves;

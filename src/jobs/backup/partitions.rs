@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::draft::DraftRun;
+use super::facts::Keys;
 use super::lane::{Attempt, Lane, Precedence, Renewal, Shortfall, Step};
 use super::leftovers::Leftovers;
 use super::rounds::Watching;
@@ -69,7 +70,7 @@ impl<'a> DraftRun<'a> {
         Ok(shrunk)
     }
 
-    fn lanes(&mut self, topics: &[String]) -> anyhow::Result<Vec<Lane>> {
+    pub(super) fn lanes(&mut self, topics: &[String]) -> anyhow::Result<Vec<Lane>> {
         let call = self.fs.call();
         let cluster = Vec::from_iter(self.fs.source.cluster_ids()).concat();
         let metadata = self.fs.source.services().brokers.map(Cluster::last_metadata);
@@ -106,6 +107,7 @@ impl<'a> DraftRun<'a> {
                     empty,
                     segment_bytes,
                     cleaner: self.cleaners.get(name).copied().unwrap_or_default(),
+                    keys: if topic.is_compacted() { Keys::Checked } else { Keys::Ignored },
                     precedence: Precedence::of(name, topic),
                     max_markers,
                     is_purged: streams::is_repartition_topic(name),

@@ -8,6 +8,7 @@ use super::expiry::before;
 use super::orphans::Orphans;
 use crate::log::LogError;
 use crate::log::backup::clock::RunTimes;
+use crate::log::backup::history::summaries::Summaries;
 use crate::log::backup::inventory::{Inventory, starts};
 use crate::log::backup::kept::Kept;
 use crate::log::backup::manifest::{Removal, Run};
@@ -77,7 +78,7 @@ impl Obsolete {
         let store = &runs.store;
         let kept = removal.kept();
         let (needed, orphans) = needed_files(runs, removal)?;
-        let removed = store.run_files()?.manifests.into_iter().filter(|run| !kept.contains(*run));
+        let removed = store.manifests(0..removal.below)?.into_iter().filter(|run| !kept.contains(*run));
         let mut obsolete = Self { manifests: removed.map(names::manifest).collect(), ..Self::default() };
         store.list(names::DATA, &mut |key, bytes| {
             match names::run_of(key) {
@@ -127,6 +128,12 @@ fn needed_files(runs: &Runs, removal: &Removal) -> Result<(HashSet<u64>, Orphans
         let documents = contents.documents().flat_map(|document| [document.clone(), document.copy()]);
         needed.extend(segments.files().chain(documents).map(|file| names::hash_of(&file.path)));
         needed.insert(names::hash_of(&names::manifest_copy(run)));
+        // Without their index, the summaries are of no use.
+        let summaries = or_damage(Summaries::of(&runs.store, &contents))?.unwrap_or_default();
+        let paths = summaries.0.iter().map(|summary| &summary.path);
+        needed.extend(
+            paths.chain(contents.summaries.iter().map(|index| &index.path)).map(|path| names::hash_of(path)),
+        );
     }
     Ok((needed, orphans))
 }

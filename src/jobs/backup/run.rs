@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 
+use super::checking::Checked;
 use super::draft::{DraftRun, Request};
 use super::leftovers::Leftovers;
 use super::removal::{self, Obsolete};
-use super::{expiry, mending, pruning, shortening};
+use super::{expiry, pruning, shortening, summarising};
 use crate::decode::places::Export;
 use crate::format::names::BACKUP_MARK;
 use crate::fs::mounted::Fs;
@@ -44,55 +45,47 @@ pub(crate) struct Outcome {
     pub(crate) deleted_files: usize,
 }
 
+/// The state from which the next run goes on.
+pub(super) struct Previous {
+    /// The newest run whose topics can be read.
+    pub(super) run: Option<Run>,
+    pub(super) topics: Topics,
+    /// Whether all saved records are fetched again.
+    pub(super) anew: bool,
+}
+
 pub(crate) fn take(
     fs: &Fs,
     store: &Arc<Store>,
     request: &Request,
     observer: Observer<'_>,
 ) -> anyhow::Result<Outcome> {
-    let begun = now();
     let runs = Runs::open(store)?;
     let number = runs.last + 1;
     let explain = |error| {
         if store.has_reached(number) { store.overtaken(number).into() } else { with_remedy(&runs, error) }
     };
-    let (previous, topics) = newest_readable(&runs, request, observer).map_err(explain)?.unzip();
-    let times = RunTimes::new(number, begun, runs.newest.as_ref().map(|newest| &newest.times));
+    let Previous { run: previous, topics, anew } =
+        Previous::read(&runs, request, observer).map_err(explain)?;
+    let cluster_id = cluster_id(fs, runs.newest.as_ref())?;
+    // These two steps may take minutes, and the records of a run should be no later than its time.
+    let mut checked =
+        Checked::now(&runs, request, anew, &times_now(&runs)).map_err(|error| explain(error.into()))?;
+    let leftovers = Leftovers::find(store, number, |_| true, observer)?;
+    let times = times_now(&runs);
     if times.own() < times.previous() {
         observer
             .warn(format!("the clock is behind the time of run {}, so one of the two is wrong", runs.last));
     }
-    let contents = previous.as_ref().map(|previous| &previous.contents);
-    let keep = shortening::next_keep(&runs, request, &times)?;
-    let period = request.keep.and(keep).and_then(|keep| keep.period_ms).map(Duration::from_millis);
     let mut draft = DraftRun {
-        fs,
-        store,
-        request,
-        observer,
-        number,
-        previous: previous.as_ref(),
-        topics: topics.unwrap_or_default(),
-        cleaners: HashMap::new(),
-        inventories: contents.map(|contents| contents.inventories.clone()).unwrap_or_default(),
-        schemas: contents.and_then(|contents| contents.schemas.clone()),
-        acls: contents.and_then(|contents| contents.acls.clone()),
-        new_segments: Inventory::default(),
-        // The runs in between may have given up files of the previous one.
-        anew: request.anew || previous.as_ref().is_some_and(|previous| previous.number < runs.last),
-        keep,
-        first_young_run: period
-            .map_or(Ok(0), |period| expiry::first_young_run(&runs, &times, period, observer))?,
-        faults: Vec::new(),
-        losses: Vec::new(),
-        verdict: Verdict::default(),
+        anew,
+        ..DraftRun::new(fs, &runs, request, observer, (previous.as_ref(), topics), &times)?
     };
-    let leftovers = Leftovers::find(store, number, observer)?;
-    let (run, survey) = draft.make(&runs, times, &leftovers).map_err(explain)?;
+    let run = draft.make(&runs, cluster_id, times, &mut checked, &leftovers).map_err(explain)?;
     let endangered_runs = shortening::endangered_runs(&runs, &run, observer)?;
     store.commit(&run).map_err(|error| with_remedy(&runs, error.into()))?;
     leftovers.remove_drafts(store);
-    let deleted = draft.delete_due(&runs, &run, survey.as_ref());
+    let deleted = draft.delete_due(&runs, &run, checked.survey());
     Ok(Outcome {
         deleted_files: deleted
             .with_context(|| format!("run {number} is committed, but old files can't be deleted"))?,
@@ -105,7 +98,19 @@ pub(crate) fn take(
     })
 }
 
-/// Returns the run from which the next one goes on.
+pub(super) fn times_now(runs: &Runs) -> RunTimes {
+    RunTimes::new(runs.last + 1, now(), runs.newest.as_ref().map(|newest| &newest.times))
+}
+
+impl Previous {
+    pub(super) fn read(runs: &Runs, request: &Request, observer: Observer<'_>) -> anyhow::Result<Self> {
+        let (run, topics) = newest_readable(runs, request, observer)?.unzip();
+        // The runs in between may have given up files of the previous one.
+        let anew = request.anew || run.as_ref().is_some_and(|run| run.number < runs.last);
+        Ok(Self { run, topics: topics.unwrap_or_default(), anew })
+    }
+}
+
 fn newest_readable(
     runs: &Runs,
     request: &Request,
@@ -148,7 +153,7 @@ fn with_remedy(runs: &Runs, error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Option<String>> {
+pub(super) fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Option<String>> {
     let mut ids = fs.source.cluster_ids();
     ensure!(ids.len() <= 1, "SOURCE has the data of several clusters: {}", Vec::from_iter(ids).join(", "));
     let id = ids.pop_first();
@@ -161,34 +166,67 @@ fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Option<String>>
     Ok(id)
 }
 
-impl DraftRun<'_> {
-    /// Writes all files but the manifest, and returns that. There is a survey if the backup's files were checked.
+impl<'a> DraftRun<'a> {
+    pub(super) fn new(
+        fs: &'a Fs,
+        runs: &'a Runs,
+        request: &'a Request,
+        observer: Observer<'a>,
+        (previous, topics): (Option<&'a Run>, Topics),
+        times: &RunTimes,
+    ) -> Result<Self, LogError> {
+        let contents = previous.map(|previous| &previous.contents);
+        let keep = shortening::next_keep(runs, request, times)?;
+        let period = request.keep.and(keep).and_then(|keep| keep.period_ms).map(Duration::from_millis);
+        Ok(Self {
+            fs,
+            store: &runs.store,
+            request,
+            observer,
+            number: runs.last + 1,
+            previous,
+            topics,
+            cleaners: HashMap::new(),
+            inventories: contents.map(|contents| contents.inventories.clone()).unwrap_or_default(),
+            schemas: contents.and_then(|contents| contents.schemas.clone()),
+            acls: contents.and_then(|contents| contents.acls.clone()),
+            new_segments: Inventory::default(),
+            anew: false,
+            keep,
+            first_young_run: period
+                .map_or(Ok(0), |period| expiry::first_young_run(runs, times, period, observer))?,
+            faults: Vec::new(),
+            losses: Vec::new(),
+            verdict: Verdict::default(),
+        })
+    }
+
+    /// Writes all files but the manifest, and returns that.
     fn make(
         &mut self,
         runs: &Runs,
+        cluster_id: Option<String>,
         times: RunTimes,
+        checked: &mut Checked,
         leftovers: &Leftovers,
-    ) -> anyhow::Result<(Run, Option<Survey>)> {
-        let cluster_id = cluster_id(self.fs, runs.newest.as_ref())?;
+    ) -> anyhow::Result<Run> {
         let before = self.topics.clone();
         self.topics.infer_losses(self.number - 1);
-        let mut survey = Ok(None);
-        // The store and the cluster may both be far away, so they are asked at the same time.
-        let (taken, watch) = std::thread::scope(|scope| {
-            if self.needs_survey(runs, &times) {
-                scope.spawn(|| survey = Survey::of(runs).map(Some));
-            }
-            let taken = self.choose_topics()?;
-            let watch = self.begin_first_round(&taken);
-            self.claim_place().map(|()| (taken, watch))
-        })?;
-        let mut survey = survey?;
-        survey.iter_mut().try_for_each(|survey| self.mend(survey))?;
+        let taken = self.choose_topics()?;
+        let watch = self.begin_first_round(&taken);
+        self.claim_place()?;
+        if let Checked::Whole(survey) = checked {
+            self.mend(survey)?;
+        }
         self.adopt_orphans(Stamp { number: runs.last, time_ms: times.previous() }, &taken)?;
         let shrunk = self.take_partitions(&taken, watch, leftovers)?;
         self.note_accidents(&shrunk, &before, &times)?;
-        let (contents, summary) = self.write_documents(runs, survey.as_ref(), &before)?;
-        let check = survey.as_ref().map(|survey| survey.check(runs, times.own())).transpose()?;
+        let (contents, summary) = self.write_documents(runs, checked.survey(), &before)?;
+        let check = match &*checked {
+            Checked::Nothing => self.previous.and_then(|previous| previous.check.clone()),
+            Checked::Slice(_, check) => Some(check.clone()),
+            Checked::Whole(survey) => Some(survey.check(runs, times.own())?),
+        };
         let incomplete = runs.newest.as_ref().filter(|newest| !newest.summary.faults.is_empty());
         let mut run = Run {
             number: self.number,
@@ -197,7 +235,7 @@ impl DraftRun<'_> {
             kept: runs.kept.clone(),
             keep: self.keep,
             incomplete_before: incomplete.map_or(0, |newest| newest.incomplete_before + 1),
-            check: check.or_else(|| self.previous?.check.clone()),
+            check,
             contents,
             removal: removal::waiting(runs),
             summary: Summary { duration_ms: now().0.abs_diff(times.own().0), ..summary },
@@ -205,21 +243,16 @@ impl DraftRun<'_> {
         };
         if self.removes_runs() {
             run.kept = expiry::kept_runs(runs, &run, &self.topics, self.first_young_run)?;
+        }
+        run.contents.summaries = summarising::update(runs, &run, checked, self.observer);
+        if self.removes_runs() {
             run.removal = removal::next(runs, &run, self.request.grace)?;
         }
-        Ok((run, survey))
+        Ok(run)
     }
 
     const fn removes_runs(&self) -> bool {
         self.request.keep.is_some() && self.faults.is_empty()
-    }
-
-    /// Whether the run checks the backup's files. It does so before each deletion.
-    fn needs_survey(&self, runs: &Runs, now: &RunTimes) -> bool {
-        let grace = self.request.grace;
-        let is_over =
-            grace.is_zero() || removal::waiting(runs).is_some_and(|one| removal::is_over(&one, now, grace));
-        self.anew || self.removes_runs() && is_over || mending::is_check_due(runs, now.own())
     }
 
     /// `before` are the topics of the previous run.
@@ -267,7 +300,8 @@ impl DraftRun<'_> {
             faults: self.faults.iter().chain(&self.losses).take(MAX_FAULTS).cloned().collect(),
             transactions: self.verdict.clone(),
         };
-        Ok((Contents { topics, inventories, schemas, acls, lost }, summary))
+        let summaries = previous.and_then(|previous| previous.summaries.clone());
+        Ok((Contents { topics, inventories, schemas, acls, lost, summaries }, summary))
     }
 
     /// Deletes the files whose grace period is over, after the commit. Returns their number.
@@ -293,7 +327,7 @@ impl DraftRun<'_> {
     }
 
     /// Marks an empty place as a backup, and proves that it refuses a name which is taken. Commits rely on that.
-    fn claim_place(&self) -> anyhow::Result<()> {
+    pub(super) fn claim_place(&self) -> anyhow::Result<()> {
         let store = self.store;
         let root = store.root.display();
         if self.number == 1 {

@@ -3,7 +3,7 @@
 //! Many small partitions share their round trips. Large ones are read a few at a time, so that their segments fill up and are
 //! published early, and the unfinished ones take little space.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::convert::Infallible;
 use std::ops::Range;
 
@@ -16,13 +16,14 @@ use crate::fs::mounted::Fs;
 use crate::jobs::observer::{Observer, path_of};
 use crate::jobs::tombstones;
 use crate::jobs::tombstones::recount::{Recount, Tally};
+use crate::log::backup::store::Store;
 use crate::log::gap::{Cause, Gap};
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted, count};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::stretch;
 use crate::threads::side_by_side::Crew;
-use crate::units::Offset;
+use crate::units::{Offset, TopicPartition};
 use crate::view::scope::Isolation;
 
 /// The expected size of a wave's unfinished segments. At twice as much, they are ended early.
@@ -35,6 +36,7 @@ const MAX_PASSES: usize = 10;
 /// The partitions of a run while they are read.
 pub(super) struct Waves<'a> {
     fs: &'a Fs,
+    store: &'a Store,
     observer: Observer<'a>,
     publisher: &'a Publisher<'a>,
     leftovers: &'a Leftovers,
@@ -47,6 +49,8 @@ pub(super) struct Waves<'a> {
     /// The warnings that were given. Other partitions and later passes find their reasons again.
     warnings: BTreeSet<String>,
     recount: Recount,
+    /// The lanes of the current wave that have taken a doubt over from another process.
+    resumed: HashMap<TopicPartition, usize>,
 }
 
 /// A partition before its wave.
@@ -83,6 +87,7 @@ impl<'a> Waves<'a> {
     ) -> Self {
         Self {
             fs: draft.fs,
+            store: draft.store,
             observer: draft.observer,
             publisher,
             leftovers,
@@ -92,6 +97,7 @@ impl<'a> Waves<'a> {
             read: (256, 1),
             warnings: BTreeSet::new(),
             recount: Recount::default(),
+            resumed: HashMap::new(),
         }
     }
 
@@ -155,14 +161,40 @@ impl<'a> Waves<'a> {
 
     pub(super) fn read(&mut self, mut queue: VecDeque<Waiting>) -> anyhow::Result<()> {
         self.observer.begin("saving", queue.iter().map(|waiting| count(&waiting.offsets())).sum());
+        let keys = Vec::from_iter(self.lanes.iter().map(|lane| lane.keys));
         while !queue.is_empty() {
             let wave = queue.drain(..self.size_of_wave(&queue)).collect();
             let pieces = self.begin(wave)?;
-            rounds::read(self.fs, &Collecting, pieces, self)?;
-            for (topic, reason) in self.recount.settle(self.fs, self.observer) {
-                self.warn_of_tombstones(&topic, reason);
+            rounds::read(self.fs, &Collecting(&keys), pieces, self)?;
+            self.settle_doubts();
+        }
+        Ok(())
+    }
+
+    /// A log that another process has begun gets one more chance, since the cleaner may have worked only in between.
+    fn settle_doubts(&mut self) {
+        let mut resumed = std::mem::take(&mut self.resumed);
+        for (name, reason) in self.recount.settle(self.fs, self.observer) {
+            match resumed.remove(&name).filter(|lane| self.lanes[*lane].step != Step::Failed) {
+                Some(lane) => {
+                    self.lanes[lane].begin_again();
+                    self.recount.forget(&name);
+                }
+                None => self.warn_of_tombstones(&name.topic, reason),
             }
-            self.lanes.iter_mut().try_for_each(|lane| lane.release(self.publisher))?;
+        }
+    }
+
+    /// Goes on behind the leftovers that a lane has adopted.
+    fn resume(&mut self, index: usize, origin: u64) -> anyhow::Result<()> {
+        let lane = &mut self.lanes[index];
+        let doubt = lane.resume(self.fs, self.leftovers, origin);
+        let Some(doubt) = doubt.filter(|reason| !self.warnings.contains(reason)) else { return Ok(()) };
+        let name = lane.name().clone();
+        let tally = lane.adopted(self.store, &self.recount)?;
+        match self.recount.add_turn(&lane.view, tally, lane.attempt.log.start, Some(doubt)) {
+            Some(reason) => self.warn_of_tombstones(&name.topic, reason),
+            None => _ = self.resumed.insert(name, index),
         }
         Ok(())
     }
@@ -210,9 +242,13 @@ impl<'a> Waves<'a> {
         {
             let lane = &mut self.lanes[index];
             let Ok(chosen) = answer.map_err(|error| lane.fail(error.to_string())) else { continue };
+            let is_first_pass = lane.step != Step::CatchUp;
             lane.begin(chosen, plan.offsets.start, origin);
             self.is_dropped[index] = false;
             plan.offsets.start = lane.attempt.log.end;
+            if is_first_pass {
+                self.resume(index, origin)?;
+            }
             if plan.offsets.is_empty() {
                 plan.gaps.extend(plan.snapshot.gaps_after(&(plan.offsets.start..plan.limit))?);
             }
@@ -259,7 +295,8 @@ impl Receiver<Batches> for Waves<'_> {
         let open_bytes = |lane: &Lane| lane.attempt.open.as_ref().map_or(0, |open| open.draft.bytes);
         let lane = &mut self.lanes[piece.lane];
         self.open_bytes -= open_bytes(lane);
-        let had_records = lane.has_records();
+        // The batches of the first turn were all there at the same time.
+        lane.attempt.risk = lane.has_records().then(|| lane.risk(self.fs)).flatten();
         if !lane.add(&mut output, self.publisher)? {
             lane.begin_again();
             self.recount.forget(lane.name());
@@ -281,13 +318,9 @@ impl Receiver<Batches> for Waves<'_> {
             None => lane.reach(offsets.end),
         }
         let name = &piece.snapshot.partition.name;
-        // The batches of the first turn were all there at the same time.
-        let risk = lane.take_risk(self.fs).filter(|reason| had_records && !self.warnings.contains(reason));
+        let risk = lane.take_risk().filter(|reason| !self.warnings.contains(reason));
         if let Some(reason) = self.recount.add_turn(&lane.view, tally, lane.attempt.log.start, risk) {
             self.warn_of_tombstones(&name.topic, reason);
-        }
-        if !self.recount.has_doubt(name) {
-            self.lanes[piece.lane].release(self.publisher)?;
         }
         Ok(())
     }

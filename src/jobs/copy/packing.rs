@@ -9,7 +9,7 @@ use super::offset_map::Ranges;
 use crate::decode::{Meanings, NewIds};
 use crate::format::batch::{Batch, Codec};
 use crate::format::new_batch::NewBatch;
-use crate::format::record::Record;
+use crate::format::record::{Record, TimestampType};
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
 use crate::reader::work::{InBatch, Order, Work};
@@ -183,9 +183,34 @@ impl Packing<'_> {
 
 /// Whether a record alone may make a batch of more than `limit` bytes. Snappy adds up to a sixth to incompressible data.
 pub(in crate::jobs) fn may_exceed(record: &Record<'_>, limit: usize) -> bool {
+    most_bytes(record) > limit
+}
+
+/// Returns the largest size that a batch with only this record can have.
+pub(in crate::jobs) fn most_bytes(record: &Record<'_>) -> usize {
     const FRAMING_BYTES: usize = 256;
     let bytes = payload_bytes(record);
-    bytes + bytes / 4 + FRAMING_BYTES > limit
+    bytes + bytes / 4 + FRAMING_BYTES
+}
+
+/// Returns the most bytes that a restore needs for a record of this batch, if it keeps the codec. `None` if only the records can tell.
+///
+/// Small batches are packed anew, so the highest ratio of their codec counts.
+pub(in crate::jobs) fn largest_by_header(batch: &Batch<'_>) -> Option<usize> {
+    let header = &batch.header;
+    let is_plain = header.magic == 2
+        && header.is_as_written()
+        && !header.is_transactional
+        && (Timestamp(0)..=header.max_timestamp).contains(&header.base_timestamp)
+        && header.timestamp_type == TimestampType::CreateTime;
+    let bytes = batch.bytes.len();
+    match header.codec {
+        _ if !is_plain => None,
+        _ if bytes >= SMALL => Some(bytes),
+        Codec::None => Some(bytes),
+        Codec::Lz4 | Codec::Snappy => Some(256 * bytes),
+        Codec::Gzip | Codec::Zstd => None,
+    }
 }
 
 pub(in crate::jobs) fn payload_bytes(record: &Record<'_>) -> usize {

@@ -63,8 +63,15 @@ impl Restore<'_> {
                 remarks.steps.push(format!("Create the ACLs: {fact}, and {cause}"));
             }
             Ok(()) => {
-                self.observer.warn(format!("{fact}, so applications may be locked out; --acls creates them"));
-                remarks.steps.push("Create the ACLs: repeat the restore with --resume --acls".to_owned());
+                let (flag, when) = match self.request.shard {
+                    Some(_) => (
+                        "--only acls",
+                        "after all shards, repeat the restore with --only acls in the place of --shard",
+                    ),
+                    None => ("--acls", "repeat the restore with --resume --acls"),
+                };
+                self.observer.warn(format!("{fact}, so applications may be locked out; {flag} creates them"));
+                remarks.steps.push(format!("Create the ACLs: {when}"));
             }
         }
         Ok(Vec::new())

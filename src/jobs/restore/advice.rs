@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::offsets::Loaded;
 use super::old_offsets::with_later_gaps;
 use super::plan::{Plan, Request, Restore, Stage, Step, TopicPlan, groups_of};
+use super::sharding::waiting_step;
 use crate::format::names::INTERNAL_TOPICS;
 use crate::jobs::backup::streams::{is_owner, is_repartition_topic};
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
@@ -91,6 +92,9 @@ impl Restore<'_> {
         if self.request.only == Some(Stage::Topics) {
             return vec![Step::Needed("Give the brokers the files of `topicfs salvage --flatten`, and repeat the restore with --only groups".to_owned())];
         }
+        if self.request.only == Some(Stage::Acls) {
+            return plan.remarks.steps.iter().cloned().map(Step::Needed).collect();
+        }
         let if_refused = with_later_gaps(&plan.topics)
             .map(|names| {
                 format!(". If that is refused for {names}, delete the refused topics in the destination")
@@ -122,7 +126,10 @@ impl Restore<'_> {
         } else {
             ""
         };
-        steps.push(Step::Needed(format!("{start}{groups}")));
+        if self.request.shard.is_none() || !faults.is_empty() {
+            steps.push(Step::Needed(format!("{start}{groups}")));
+        }
+        steps.extend(self.request.shard.map(waiting_step));
         let is_whole = self.request.selection.is_whole() && self.request.renames.is_empty();
         let cluster_id = self.remote.cluster.last_metadata().cluster_id.clone();
         if is_whole && self.source.source.backup().is_some_and(|run| run.holder.cluster_id != cluster_id) {
@@ -137,7 +144,7 @@ impl Restore<'_> {
     fn comparison(&self, plan: &Plan) -> Option<Step> {
         let Request { selection, renames, to, only, .. } = self.request;
         let rewrites_ids = plan.topics.iter().any(|topic| !topic.new_ids.is_empty());
-        if !renames.is_empty() || to.is_some() || only.is_some() || rewrites_ids {
+        if !renames.is_empty() || to.is_some() || only.is_some() || rewrites_ids || plan.topics.is_empty() {
             return None;
         }
         let restored = BTreeSet::from_iter(plan.topics.iter().map(|topic| topic.name.as_str()));
@@ -150,7 +157,8 @@ impl Restore<'_> {
                 !restored.contains(name) && !INTERNAL_TOPICS.contains(name) && !is_service_topic(name)
             })
             .any(|name| selection.has(name) || selection.excludes(name));
-        Some(Step::Compare(has_others.then(|| restored.into_iter().map(str::to_owned).collect())))
+        let is_part = has_others || self.request.shard.is_some();
+        Some(Step::Compare(is_part.then(|| restored.into_iter().map(str::to_owned).collect())))
     }
 
     fn correction_of_offsets(&self, loaded: &[Loaded<'_>]) -> Option<Step> {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::findings::Scans;
 use super::plan::{Candidate, Remarks, Restore, TopicPlan};
-use super::scan::Scans;
 use crate::jobs::cut::disks;
 use crate::jobs::cut::verdict::Findings;
 use crate::log::backup::manifest::Verdict;

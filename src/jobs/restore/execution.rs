@@ -79,6 +79,8 @@ impl Restore<'_> {
         outcome.faults.extend(self.tighten_topics(&plan)?);
         if stage == Stage::Groups {
             outcome.groups = self.set_groups(plan.unchanged_commits(), &mut outcome.faults)?;
+        }
+        if stage != Stage::Topics {
             outcome.faults.extend(self.create_acls(&plan));
         }
         outcome.steps = self.steps(&plan, &[], &[], &outcome.faults);

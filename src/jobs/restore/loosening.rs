@@ -6,8 +6,8 @@ use super::configs::{
     AFTER_LIMIT, BEFORE_LIMIT, Configs, DAY_MS, DIFFERENCE_LIMIT, KEEPING, MAX_MESSAGE_BYTES, TIMESTAMP_TYPE,
     joined, listed, owned,
 };
+use super::findings::Scans;
 use super::plan::{Restore, TopicPlan};
-use super::scan::Scans;
 use crate::fs::options::topic_configs::CLEANUP_POLICY;
 use crate::write::append::config::LogConfig;
 use crate::write::append::now;

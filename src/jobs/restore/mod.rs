@@ -1,6 +1,6 @@
 //! Restores topics, their groups and their ACLs from any source into a live cluster.
 //!
-//! The plan reads all records and asks the destination about each step. So if it has no obstacle, the execution meets none.
+//! The plan reads all records, or the facts that a backup has of them, and asks the destination about each step. So if it has no obstacle, the execution meets none.
 //!
 //! | module | content |
 //! |---|---|
@@ -8,6 +8,8 @@
 //! | `planning` | makes the plan, and changes nothing |
 //! | `target`, `durability` | the real configuration of a topic in the destination; its replicas |
 //! | `survey`, `scan` | the source's offsets and schema ids; the sizes, keys and ages of its records |
+//! | `findings`, `described` | the results of that scan; the segments of a backup that the scan needn't read |
+//! | `sharding` | the topics of `--shard` |
 //! | `progress`, `catching_up` | the state of an earlier attempt; the records that the destination has behind it |
 //! | `consistency` | the verdict on the transactions, and the cut of disks |
 //! | `old_offsets`, `filling`, `fillers` | plans `--keep-offsets`; sends and deletes the fillers; their batches |
@@ -33,10 +35,12 @@ mod advice;
 mod catching_up;
 pub(crate) mod configs;
 mod consistency;
+mod described;
 mod durability;
 pub(crate) mod execution;
 mod fillers;
 mod filling;
+mod findings;
 mod loosening;
 mod moved_files;
 mod offsets;
@@ -48,6 +52,7 @@ mod progress;
 mod retention;
 mod scan;
 mod schemas;
+mod sharding;
 mod state_topics;
 mod survey;
 mod target;

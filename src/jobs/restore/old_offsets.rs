@@ -5,9 +5,9 @@
 use anyhow::{Context as _, ensure};
 
 use super::fillers::{Fillers, are_fillers};
+use super::findings::Scans;
 use super::offsets::Loaded;
 use super::plan::{CREW, Candidate, Filling, Remarks, Restore, TopicPlan};
-use super::scan::Scans;
 use crate::format::batch::Codec;
 use crate::jobs::backup::streams::is_repartition_topic;
 use crate::jobs::cleanup::Cleanup;

@@ -19,6 +19,7 @@ use crate::jobs::copy::state::{State, StateFile};
 use crate::jobs::destination::Destination;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
+use crate::jobs::shard::Shard;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::Commits;
 use crate::log::notes::Description;
@@ -48,15 +49,19 @@ pub(crate) struct Request {
     pub(crate) cuts_disks: bool,
     /// Whether a later run will follow, so that no record may pass an open transaction.
     pub(crate) is_interim: bool,
-    /// `None` unless the records come as files.
+    /// `None` unless the records come as files, or from shards.
     pub(crate) only: Option<Stage>,
+    pub(crate) shard: Option<Shard>,
+    /// Whether the plan also reads the segments that a backup describes.
+    pub(crate) scans_all: bool,
 }
 
-/// The parts of a restore before and after the files are moved.
+/// The parts of a restore before and after the files are moved, and the part after the shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stage {
     Topics,
     Groups,
+    Acls,
 }
 
 /// The two sides of a restore.
@@ -153,6 +158,8 @@ pub(crate) struct Extent {
     pub(crate) is_moved: bool,
     /// The records that only a consistent cut leaves out.
     pub(crate) cut_records: u64,
+    /// The size of the segments that the plan knows only by their facts.
+    pub(crate) unread_bytes: u64,
     /// The first offset of each transaction that has no end, and of a cut.
     pub(super) open_transactions: Vec<(PartitionId, Offset)>,
     /// Whether a partition ends before an open transaction, which a later attempt will load.

@@ -9,9 +9,9 @@ use anyhow::{Context as _, bail, ensure};
 use super::admin::{ADMIN_CREW, Admin};
 use super::advice::open_questions;
 use super::consistency::transactional_topics;
+use super::findings::Scans;
 use super::moved_files::moved_offsets;
 use super::plan::{Candidate, Plan, Remarks, Request, Restore, Stage, TopicPlan};
-use super::scan::Scans;
 use super::survey::Lane;
 use crate::client::Intent;
 use crate::fs::mounted::Fs;
@@ -20,6 +20,8 @@ use crate::jobs::descriptions::describe;
 use crate::jobs::destination::{Destination, check_topic};
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
+use crate::log::backup::manifest::Verdict;
+use crate::log::backup::topics::Commits;
 use crate::reader::bounds::TopicBounds;
 use crate::units::Offset;
 
@@ -60,6 +62,9 @@ impl<'a> Restore<'a> {
         let mut remarks = Remarks::default();
         let candidates = self.candidates(&mut remarks)?;
         let commits = self.plan_groups(&candidates, &mut remarks);
+        if self.request.only == Some(Stage::Acls) {
+            return self.plan_only_acls(candidates, commits, remarks);
+        }
         let commits = self.cut_disks(&candidates, commits)?;
         let mut topics = self.plan_targets(candidates, commits, &mut remarks)?;
         let rights = self.check_rights(&mut topics, &mut remarks);
@@ -90,6 +95,22 @@ impl<'a> Restore<'a> {
         Ok(Plan { topics, verdict, acls, outside, producer, remarks })
     }
 
+    /// The topics and the groups only choose the ACLs, so they are no part of the plan.
+    fn plan_only_acls(
+        &self,
+        topics: Vec<Candidate>,
+        commits: Vec<Commits>,
+        remarks: Remarks,
+    ) -> anyhow::Result<Plan> {
+        let topics =
+            Vec::from_iter(topics.into_iter().zip(commits).map(|(topic, own)| TopicPlan::new(topic, own)));
+        let mut remarks = Remarks { faults: remarks.faults, ..Remarks::default() };
+        let rights = self.check_rights(&mut [], &mut remarks);
+        let acls = self.plan_acls(&topics, &rights, &mut remarks)?;
+        let verdict = Verdict::unknown("--only acls looks at no records");
+        Ok(Plan { topics: Vec::new(), verdict, acls, outside: Vec::new(), producer: None, remarks })
+    }
+
     /// Reads the `offsets` of each lane, and fits the topics to these records. Returns the scans of each topic.
     fn plan_records(
         &self,
@@ -106,6 +127,7 @@ impl<'a> Restore<'a> {
         remarks.check_topics(topics, ADMIN_CREW, &|index, topic| {
             let own = &scans[index];
             topic.extent.cut_records = own.values().map(|scan| scan.cut_records).sum();
+            topic.extent.unread_bytes = own.values().map(|scan| scan.unread_bytes).sum();
             if self.request.only.is_none() {
                 self.plan_fillers(topic, own)?;
                 topic.extent.is_moved = own.iter().any(|(partition, scan)| {
@@ -123,7 +145,7 @@ impl<'a> Restore<'a> {
 
     fn candidates(&self, remarks: &mut Remarks) -> anyhow::Result<Vec<Candidate>> {
         let tree = self.source.source.tree();
-        let names = self.choose_topics(topics_in(&tree))?;
+        let names = self.share_of(self.choose_topics(topics_in(&tree))?)?;
         remarks.faults.extend(
             tree.listing_gaps(&|topic| self.request.selection.has(topic)).iter().map(ToString::to_string),
         );
@@ -144,7 +166,7 @@ impl<'a> Restore<'a> {
         self.leave_out_schemas_topic(candidates)
     }
 
-    fn new_name<'b>(&'b self, old: &'b str) -> &'b str {
+    pub(super) fn new_name<'b>(&'b self, old: &'b str) -> &'b str {
         self.request.renames.get(old).map_or(old, String::as_str)
     }
 

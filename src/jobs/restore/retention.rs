@@ -8,9 +8,9 @@ use std::ops::Range;
 use anyhow::bail;
 
 use super::configs::{Configs, DAY_MS, joined, owned};
+use super::findings::{Age, Scan, Scans};
 use super::offsets::Loaded;
 use super::plan::{Restore, TopicPlan};
-use super::scan::{Age, Scan, Scans};
 use crate::client::{At, ClientError};
 use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::cleanup::Cleanup;

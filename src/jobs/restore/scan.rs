@@ -1,23 +1,20 @@
 //! Reads the records that a restore will load, for all that the destination may hold against them.
-//!
-//! The headers of most batches tell enough, so these are not decompressed.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::bail;
 
 use super::configs::{BEFORE_LIMIT, DIFFERENCE_LIMIT, joined};
+use super::described::Part;
+use super::findings::{Rules, Scan, Scans};
 use super::plan::{Remarks, Restore, TopicPlan};
 use super::survey::Lane;
 use crate::format::batch::Codec;
-use crate::format::record::{Record, TimestampType};
 use crate::format::uuid::Uuid;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicChoices;
-use crate::jobs::copy::packing::{SMALL, may_exceed, payload_bytes};
+use crate::jobs::copy::packing::payload_bytes;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
@@ -27,79 +24,12 @@ use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, count};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::{InBatch, Order, Work};
-use crate::units::{Offset, PartitionId, Timestamp};
+use crate::units::{Offset, Timestamp};
 use crate::view::records::visible::BatchDamage;
-use crate::write::append::config::LogConfig;
-use crate::write::append::load::Packer;
 use crate::write::append::now;
 
 /// A compressed record may grow by so much with another schema id.
 const NEW_ID_BYTES: usize = 64;
-
-/// The partitions of a topic.
-pub(super) type Scans = BTreeMap<PartitionId, Scan>;
-
-/// The facts about consecutive records of a partition.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Scan {
-    /// The size of the largest record in a batch of its own, and its offset. Only records near a limit are measured.
-    pub(super) largest: Option<(usize, Offset)>,
-    pub(super) keyless: Option<Offset>,
-    /// The key of the first record, if the source lacks the topic's configuration.
-    pub(super) first_key: Option<String>,
-    /// It is exact only if the topic limits the age of new records.
-    pub(super) oldest: Option<Timestamp>,
-    pub(super) newest: Option<Timestamp>,
-    /// The size in the source, and the probable one in the destination.
-    pub(super) old_bytes: u64,
-    pub(super) new_bytes: u64,
-    /// Whether a key names its own offset, as those of Redpanda's registry do.
-    pub(super) has_sequence_keys: bool,
-    codecs: BTreeSet<&'static str>,
-    pub(super) has_transactions: bool,
-    /// The records that only a consistent cut hides.
-    pub(super) cut_records: u64,
-    /// The last records that have consecutive offsets.
-    gapless: Range<Offset>,
-    ages: [Count; 4],
-    /// The age of the youngest record so far. It keeps all later ones, since retention deletes only from the start.
-    youngest: Age,
-}
-
-/// The state of a record under the destination's `retention.ms`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Age {
-    /// It has no timestamp, so it is deleted with the records around it.
-    #[default]
-    Undated,
-    /// It had expired in the source too.
-    Overdue,
-    Expired,
-    Kept,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Count {
-    pub(super) records: u64,
-    /// The offset behind the last of them.
-    pub(super) end: Offset,
-}
-
-/// The destination's rules for the records of a topic.
-#[derive(Clone, Copy)]
-struct Rules {
-    config: LogConfig,
-    keeps_codec: bool,
-    batch_bytes: usize,
-    spare_bytes: usize,
-    /// The oldest timestamps that the source had to keep, and that the destination keeps.
-    old_horizon: Timestamp,
-    horizon: Timestamp,
-    is_schemas_topic: bool,
-    needs_first_key: bool,
-    /// Whether the header of a batch never tells enough.
-    needs_records: bool,
-}
 
 /// The rules and the transactions of each lane.
 struct Scanning(Vec<(Rules, Option<Arc<TransactionOutcomes>>)>);
@@ -120,42 +50,50 @@ impl Restore<'_> {
     ) -> anyhow::Result<Vec<Scans>> {
         let source_time = self.source_time(topics, lanes);
         let rules: Vec<_> = topics.iter().map(|topic| self.rules(topic, source_time)).collect();
-        let piece = |(index, lane): (usize, &Lane)| {
-            let topic = &topics[lane.topic];
-            let plan::Plan { snapshot, limit, .. } = &lane.plan;
-            let rest = plan::Plan {
-                overtaking: None,
-                snapshot: snapshot.clone(),
-                offsets: offsets[index].clone(),
-                limit: *limit,
-                gaps: Vec::new(),
-                key_search: None,
-            };
-            rest.into_piece(index).filter(|_| !topic.is_refused)
-        };
-        let pieces: Vec<_> = lanes.iter().enumerate().filter_map(piece).collect();
-        self.observer.begin("planning", pieces.iter().map(|piece| count(&piece.offsets())).sum());
-        let mut results = Results { all: vec![Default::default(); lanes.len()], observer: self.observer };
-        rounds::read(
-            &self.source,
-            &Scanning(
-                lanes
-                    .iter()
-                    .map(|lane| (rules[lane.topic], lane.plan.snapshot.transactions().cloned()))
-                    .collect(),
-            ),
-            pieces,
-            &mut results,
-        )?;
+        let mut parts = Vec::new();
+        for (index, lane) in lanes.iter().enumerate().filter(|(_, lane)| !topics[lane.topic].is_refused) {
+            let own = self.parts_of(lane, offsets[index].clone(), &rules[lane.topic]);
+            parts.extend(own.into_iter().map(|part| (lane, part)));
+        }
         let mut scans = vec![Scans::new(); topics.len()];
-        for (lane, (mut scan, gaps)) in lanes.iter().zip(results.all) {
+        for lane in lanes {
+            scans[lane.topic].insert(lane.partition(), Scan::default());
+        }
+        let read = self.read_parts(&parts, &rules)?;
+        for ((lane, part), (read, gaps)) in parts.into_iter().zip(read) {
             let topic = &mut topics[lane.topic];
             topic.source.check(&gaps)?;
             remarks.unread.extend(gaps.iter().map(ToString::to_string));
+            let mut scan = if let Part::Described(scan) = part { *scan } else { read };
             topic.extent.codecs.append(&mut scan.codecs);
-            scans[lane.topic].insert(lane.partition(), scan);
+            scans[lane.topic].entry(lane.partition()).or_default().append(scan);
         }
         Ok(scans)
+    }
+
+    /// Returns a result for each part. That of a described one is empty.
+    fn read_parts(&self, parts: &[(&Lane, Part)], rules: &[Rules]) -> anyhow::Result<Vec<(Scan, Vec<Gap>)>> {
+        let piece = |(index, (lane, part)): (usize, &(&Lane, Part))| {
+            let Part::Unknown(offsets) = part else { return None };
+            let plan::Plan { snapshot, limit, .. } = &lane.plan;
+            let is_last = offsets.end == lane.plan.offsets.end;
+            let rest = plan::Plan {
+                overtaking: None,
+                snapshot: snapshot.clone(),
+                offsets: offsets.clone(),
+                limit: if is_last { *limit } else { offsets.end },
+                gaps: Vec::new(),
+                key_search: None,
+            };
+            rest.into_piece(index)
+        };
+        let pieces: Vec<_> = parts.iter().enumerate().filter_map(piece).collect();
+        self.observer.begin("planning", pieces.iter().map(|piece| count(&piece.offsets())).sum());
+        let mut results = Results { all: vec![Default::default(); parts.len()], observer: self.observer };
+        let lanes =
+            parts.iter().map(|(lane, _)| (rules[lane.topic], lane.plan.snapshot.transactions().cloned()));
+        rounds::read(&self.source, &Scanning(lanes.collect()), pieces, &mut results)?;
+        Ok(results.all)
     }
 
     /// Returns the last time at which the source's brokers ran. On a dead disk, only the newest batch tells it.
@@ -193,7 +131,7 @@ impl Restore<'_> {
             horizon: topic.target.cleanup().horizon(now()),
             is_schemas_topic,
             needs_first_key: topic.description.configs.is_none(),
-            needs_records: config.needs_keys || limits_age || is_schemas_topic || rewrites_ids,
+            needs_records: limits_age || is_schemas_topic || rewrites_ids,
         }
     }
 
@@ -208,142 +146,6 @@ impl Restore<'_> {
             &TopicChoices { compression_type, ..TopicChoices::default() },
             TopicInCluster { id: Some(Uuid::ZERO), configs },
         )
-    }
-}
-
-impl Scan {
-    pub(super) fn records(&self) -> u64 {
-        self.ages.iter().map(|count| count.records).sum()
-    }
-
-    /// Returns the offset behind the last record.
-    pub(super) fn end(&self) -> Offset {
-        self.gapless.end
-    }
-
-    /// Returns the offset from which on each one before `end` has a record.
-    pub(super) fn gapless_before(&self, end: Offset) -> Offset {
-        if self.gapless.end == end { self.gapless.start } else { end }
-    }
-
-    fn note_offsets(&mut self, offsets: Range<Offset>) {
-        if !offsets.is_empty() {
-            self.gapless = self.gapless_before(offsets.start)..offsets.end;
-        }
-    }
-
-    pub(super) const fn of_age(&self, age: Age) -> Count {
-        self.ages[age as usize]
-    }
-
-    fn count(&mut self, age: Age, more: Count) {
-        let count = &mut self.ages[age.max(self.youngest) as usize];
-        count.records += more.records;
-        count.end = count.end.max(more.end);
-    }
-
-    fn note_time(&mut self, time: Timestamp) {
-        self.oldest = Some(self.oldest.map_or(time, |oldest| oldest.min(time)));
-        self.newest = self.newest.max(Some(time));
-    }
-
-    fn append(&mut self, mut later: Self) {
-        for age in [Age::Undated, Age::Overdue, Age::Expired, Age::Kept] {
-            self.count(age, later.of_age(age));
-        }
-        self.youngest = self.youngest.max(later.youngest);
-        later.oldest.into_iter().chain(later.newest).for_each(|time| self.note_time(time));
-        self.note_offsets(later.gapless);
-        self.has_transactions |= later.has_transactions;
-        self.cut_records += later.cut_records;
-        self.largest = self.largest.max(later.largest);
-        self.keyless = self.keyless.or(later.keyless);
-        self.first_key = self.first_key.take().or(later.first_key);
-        self.old_bytes += later.old_bytes;
-        self.new_bytes += later.new_bytes;
-        self.has_sequence_keys |= later.has_sequence_keys;
-        self.codecs.append(&mut later.codecs);
-    }
-}
-
-impl Rules {
-    /// Adds a batch by its header. Returns false if its records have to be read.
-    fn add_header(&self, InBatch { batch, reader, end, .. }: &InBatch<'_>, scan: &mut Scan) -> bool {
-        let header = &batch.header;
-        let offsets = header.first_known()..header.last_offset.next();
-        let tells_enough = header.magic == 2
-            && (!self.needs_first_key || scan.first_key.is_some())
-            && header.is_as_written()
-            && !header.is_transactional
-            && header.base_timestamp <= header.max_timestamp
-            && header.timestamp_type == TimestampType::CreateTime
-            && self.codec_for(header.codec) == header.codec
-            && largest_record(header.codec, batch.bytes.len()) <= self.batch_bytes
-            && reader.offsets.start <= offsets.start
-            && offsets.end <= *end;
-        if self.needs_records || !tells_enough || header.base_timestamp < self.horizon.max(Timestamp(0)) {
-            return false;
-        }
-        scan.youngest = Age::Kept;
-        scan.count(Age::Kept, Count { records: count(&offsets), end: offsets.end });
-        scan.note_offsets(offsets);
-        scan.note_time(header.max_timestamp);
-        true
-    }
-
-    fn add_record(&self, record: &Record<'_>, codec: Codec, scan: &mut Scan) -> io::Result<()> {
-        if !record.timestamp.is_none() {
-            scan.youngest = scan.youngest.max(self.age_of(record.timestamp));
-            scan.note_time(record.timestamp);
-        }
-        scan.count(scan.youngest, Count { records: 1, end: record.offset.next() });
-        scan.note_offsets(record.offset..record.offset.next());
-        if self.needs_first_key {
-            scan.first_key
-                .get_or_insert_with(|| String::from_utf8_lossy(record.key.unwrap_or_default()).into_owned());
-        }
-        match record.key {
-            None => scan.keyless = scan.keyless.or(Some(record.offset)),
-            Some(key) if self.is_schemas_topic => {
-                scan.has_sequence_keys |= serde_json::from_slice::<serde_json::Value>(key)
-                    .is_ok_and(|key| key["seq"] == record.offset.0);
-            }
-            Some(_) => {}
-        }
-        if may_exceed(record, scan.largest.map_or(0, |(bytes, _)| bytes).max(self.batch_bytes)) {
-            scan.largest = scan.largest.max(Some((self.packed_bytes(record, codec)?, record.offset)));
-        }
-        Ok(())
-    }
-
-    fn age_of(&self, time: Timestamp) -> Age {
-        match (time < self.horizon, time < self.old_horizon) {
-            (false, _) => Age::Kept,
-            (true, false) => Age::Expired,
-            (true, true) => Age::Overdue,
-        }
-    }
-
-    const fn codec_for(&self, stored: Codec) -> Codec {
-        if self.keeps_codec { stored } else { self.config.compression.codec }
-    }
-
-    fn packed_bytes(&self, record: &Record<'_>, codec: Codec) -> io::Result<usize> {
-        let mut packer = Packer::new(&self.config);
-        packer.prefer(codec);
-        packer.push(0, |open, most| open.push_stored(record, most))?;
-        Ok(packer.take()?.values().flatten().map(|batch| batch.len() + self.spare_bytes).sum())
-    }
-}
-
-/// Returns the most bytes that a record of a batch needs in the destination. Small batches are packed anew, so the highest ratio of
-/// their codec counts.
-const fn largest_record(codec: Codec, batch_bytes: usize) -> usize {
-    match codec {
-        _ if batch_bytes >= SMALL => batch_bytes,
-        Codec::None => batch_bytes,
-        Codec::Lz4 | Codec::Snappy => 256 * batch_bytes,
-        _ => usize::MAX,
     }
 }
 

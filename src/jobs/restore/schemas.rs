@@ -2,8 +2,8 @@
 
 use anyhow::{anyhow, ensure};
 
+use super::findings::Scans;
 use super::plan::{Candidate, Plan, Remarks, Restore, Stage, TopicPlan};
-use super::scan::Scans;
 use crate::client::Intent;
 use crate::decode::places::registering::Registration;
 use crate::decode::{Conflict, NewIds, Part, UsedIds};

@@ -2,8 +2,8 @@
 //!
 //! These programs refuse such a topic. Their users choose the names, so the first key counts too.
 
+use super::findings::Scans;
 use super::plan::{Restore, TopicPlan};
-use super::scan::Scans;
 
 const REGISTRY: &str = "a schema registry";
 const CONNECT: &str = "Kafka Connect";

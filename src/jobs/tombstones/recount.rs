@@ -21,16 +21,16 @@ use crate::view::records::visible::BatchDamage;
 use crate::view::scope::Isolation;
 
 /// The most that one backup or one topic of a copy downloads again. Beyond that, a warning does less harm.
-const MAX_BYTES: u64 = 256 << 20;
+pub(in crate::jobs) const MAX_BYTES: u64 = 256 << 20;
 /// A turn keeps nothing, so this only lets the partitions share their round trips.
 const TURN_BYTES: usize = 1 << 20;
 
 /// The part of a log that consecutive turns have read.
 #[derive(Debug, Clone, Default)]
 pub(in crate::jobs) struct Tally {
-    offsets: Range<Offset>,
-    records: i64,
-    bytes: u64,
+    pub(in crate::jobs) offsets: Range<Offset>,
+    pub(in crate::jobs) records: i64,
+    pub(in crate::jobs) bytes: u64,
 }
 
 /// All that a job has read in this process, and its open doubts.
@@ -104,8 +104,8 @@ impl Recount {
         self.doubts.retain(|_, doubt| doubt.reason != reason);
     }
 
-    pub(in crate::jobs) fn has_doubt(&self, name: &TopicPartition) -> bool {
-        self.doubts.contains_key(name)
+    pub(in crate::jobs) const fn has_room(&self, bytes: u64) -> bool {
+        self.bytes + bytes <= MAX_BYTES
     }
 
     /// Returns the reason for one of the open doubts.
@@ -113,8 +113,12 @@ impl Recount {
         self.doubts.values().next().map(|doubt| doubt.reason.clone())
     }
 
-    /// Returns the doubts that remain, each as its topic and its reason. A log that can't be read again stays in doubt.
-    pub(in crate::jobs) fn settle(&mut self, fs: &Fs, observer: Observer<'_>) -> Vec<(String, String)> {
+    /// Returns the doubts that remain, each as its partition and its reason. A log that can't be read again stays in doubt.
+    pub(in crate::jobs) fn settle(
+        &mut self,
+        fs: &Fs,
+        observer: Observer<'_>,
+    ) -> Vec<(TopicPartition, String)> {
         let doubts = Vec::from_iter(std::mem::take(&mut self.doubts).into_values());
         let wanted = doubts.iter().map(|doubt| Wanted::all(doubt.view.clone(), Isolation::ReadUncommitted));
         let mut pieces = Vec::new();
@@ -127,7 +131,7 @@ impl Recount {
         let Ok(()) = rounds::read(fs, &Counting, pieces, &mut counts);
         let changed =
             doubts.into_iter().zip(counts.records).filter(|(doubt, now)| *now != doubt.tally.records);
-        changed.map(|(doubt, _)| (doubt.view.partition.name.topic.clone(), doubt.reason)).collect()
+        changed.map(|(doubt, _)| (doubt.view.partition.name.clone(), doubt.reason)).collect()
     }
 }
 

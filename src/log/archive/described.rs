@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 use crate::format::crc32c::crc32c;
 use crate::log::LogError;
-use crate::log::archive::backup::MadeFile;
+use crate::log::archive::backup_segments::MadeFile;
 use crate::log::archive::object::{Object, Remote, Use};
 use crate::log::archive::sparse::{Extents, SparseMap, TarFile};
 use crate::log::archive::{Access, Archives, cache_in, is_bucket, split_address};

@@ -7,7 +7,7 @@
 //! | `prefix` | the listing of a bucket, and its renewal |
 //! | `narrowing` | the listing of single topics in a large tiered store |
 //! | `object` | the bytes of an object: ranges, the cache and reading ahead |
-//! | `backup` | a run of a backup as a data directory |
+//! | `backup`, `backup_segments` | a run of a backup as a data directory; its segments as files |
 //! | `described` | the files of a split, which are read without a listing |
 //!
 //! An archive is not a `Source` of its own, because verifying, dumping and salvaging need all of Kafka's files. Instead, this
@@ -22,8 +22,9 @@
 //! `log::notes`). So the reading commands need no code for backups.
 
 mod backup;
+mod backup_segments;
 pub(crate) mod described;
-pub(crate) mod narrowing;
+mod narrowing;
 pub(crate) mod object;
 mod prefix;
 mod sparse;
@@ -38,7 +39,6 @@ use std::time::Duration;
 use crate::format::names::{BACKUP_MARK, Packing};
 use crate::log::LogError;
 pub(crate) use crate::log::archive::backup::SavedTransactions;
-use crate::log::archive::narrowing::WantedTopics;
 use crate::log::archive::object::Remote;
 use crate::log::archive::prefix::Prefix;
 use crate::log::archive::sparse::TarFile;
@@ -46,8 +46,10 @@ use crate::log::backup::manifest::Document;
 use crate::log::backup::names::RUNS;
 use crate::log::backup::opening::{OpenRun, Wanted};
 use crate::log::backup::runs::Runs;
+use crate::log::backup::scope::RunScope;
 use crate::log::backup::store::{RemoteStore, Store};
 use crate::log::problem::{Kind, Problem};
+use crate::log::wanted::WantedTopics;
 use crate::net::route::Route;
 use crate::net::s3::{Bucket, BucketTraffic, S3Options, SCHEME};
 use crate::storage::cache::DiskCache;
@@ -75,9 +77,12 @@ pub struct ArchiveOptions {
     pub(crate) keys: Vec<PathBuf>,
     /// The time that chooses the run of a backup, as the user wrote it.
     pub(crate) as_of: Option<String>,
+    /// The limits of `backup --list` and `verify`. The time is as the user wrote it.
+    pub(crate) last_runs: Option<usize>,
+    pub(crate) runs_since: Option<String>,
     /// Whether readers of a backup ignore the cut of its run.
     pub(crate) nocut: bool,
-    /// If this is set, a source in a bucket may lack the other topics.
+    /// If this is set, a backup or a source in a bucket may lack the other topics.
     pub(crate) wanted: Option<WantedTopics>,
 }
 
@@ -89,6 +94,7 @@ pub(crate) struct Access {
     pub(crate) timeout: Option<Duration>,
     pub(crate) room: Room,
     pub(crate) as_of: Option<Timestamp>,
+    pub(crate) runs: RunScope,
 }
 
 /// Open archives. They stay [`attached`] while this value lives.
@@ -111,6 +117,8 @@ impl Default for ArchiveOptions {
             list_interval: Duration::from_secs(60),
             keys: Vec::new(),
             as_of: None,
+            last_runs: None,
+            runs_since: None,
             nocut: false,
             wanted: None,
         }
@@ -194,7 +202,9 @@ impl Archives {
             .remote
             .as_ref()
             .map(|remote| Arc::new(Remote::new(remote.bucket.clone(), cache_in(&access.room))));
-        let (mut run, logs) = OpenRun::new(Runs::open_existing(&Arc::new(store))?, wanted)?;
+        let runs = Runs::open_existing(&Arc::new(store))?;
+        let (mut run, logs) = OpenRun::new(runs, wanted, access.options.wanted.as_ref())?;
+        run.scope = access.runs;
         if access.options.nocut {
             run.ignore_cut();
         } else {

@@ -8,18 +8,11 @@ use std::io;
 use std::ops::ControlFlow;
 
 use crate::format::names::{TieredDir, TieredTopicDir};
+use crate::log::wanted::WantedTopics;
 use crate::net::s3::{Bucket, Depth, ListedObject};
 
 /// Each directory that is no part of the store costs a request. With more of them, a listing of everything may be faster.
 const MAX_OTHER_DIRECTORIES: usize = 16;
-
-/// The only topics that a command reads.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct WantedTopics {
-    pub(crate) named: Vec<String>,
-    /// The topic of a registry's schemas, which the store need not have.
-    pub(crate) schemas: String,
-}
 
 impl WantedTopics {
     /// Returns the objects below `prefix`, without the other topics of the store that has `key`. `None` if the caller has to list

@@ -14,6 +14,7 @@ use std::time::Duration;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 use crate::client::{reuse_buffers, share_buffer, take_buffer};
+use crate::format::batch::HEADER_V2_LEN;
 use crate::format::crc32c::crc32c;
 use crate::net::s3::{Bucket, ListedObject};
 use crate::storage::cache::contents::OBJECTS;
@@ -37,9 +38,13 @@ const HEAD_GRAIN: u64 = 4 * KIB;
 const LARGEST_PART: u64 = 4 * MIB;
 /// With a round trip of 40 ms, this allows more than a gigabyte a second.
 const MOST_AHEAD: u64 = 64 * MIB;
+/// The most objects that are fetched ahead of a scan.
+pub(super) const MOST_OBJECTS_AHEAD: usize = (MOST_AHEAD / LOG_GRAIN) as usize;
 /// So many scans may run side by side before they evict what was fetched ahead for each other.
 const CACHE_SHARE: u64 = 32;
 const FETCHING: Kind = Kind { threads: 16, linger: Duration::from_secs(1), ..Kind::serial("bucket") };
+/// Small segments take a round trip each, and little memory.
+const FETCHING_SMALL: Kind = Kind { threads: 64, ..FETCHING };
 
 /// The parts that all objects of a bucket share.
 pub(super) struct Remote {
@@ -63,6 +68,8 @@ pub(super) struct Object {
     this: Weak<Self>,
     /// `None` until the object is used.
     state: Mutex<Option<Box<State>>>,
+    /// The end of the path under which readers see it, if that is not its key.
+    shown_name: OnceLock<String>,
     /// The next log of the partition.
     next: Mutex<Weak<Self>>,
 }
@@ -127,7 +134,17 @@ impl Object {
         usage: Use,
     ) -> Arc<Self> {
         let (state, next) = (Mutex::default(), Mutex::default());
-        Arc::new_cyclic(|this| Self { listed, number, span, usage, remote, this: this.clone(), state, next })
+        Arc::new_cyclic(|this| Self {
+            listed,
+            number,
+            span,
+            usage,
+            remote,
+            this: this.clone(),
+            state,
+            shown_name: OnceLock::new(),
+            next,
+        })
     }
 
     pub(super) fn key(&self) -> &str {
@@ -136,6 +153,10 @@ impl Object {
 
     pub(super) fn is_log(&self) -> bool {
         [".log", ".log.gz", ".log.zst"].iter().any(|suffix| self.key().ends_with(suffix))
+    }
+
+    pub(super) fn show_as(&self, name: String) {
+        self.shown_name.get_or_init(|| name);
     }
 
     pub(super) fn set_next(&self, next: &Arc<Self>) {
@@ -187,8 +208,9 @@ impl Object {
                 (part.range.end - position).max(if part.range.start == position { LOG_GRAIN } else { 0 });
             (position, bytes, behind) = (part.range.end, bytes.saturating_sub(counted), behind + counted);
             if part.is_wanted.set(()).is_ok() {
+                let kind = if object.listed.len <= LOG_GRAIN { FETCHING_SMALL } else { FETCHING };
                 let object = object.this.clone();
-                FETCHING.queue(self.remote.id).try_run((), move || {
+                kind.queue(self.remote.id).try_run((), move || {
                     reuse_buffers();
                     object.upgrade().inspect(|object| drop(object.result(&part)));
                 });
@@ -198,7 +220,8 @@ impl Object {
 
     /// Whether the range that this thread reads ends before `position`.
     fn is_beyond_horizon(&self, position: u64) -> bool {
-        let Some(end) = horizon::in_object(self.key()) else { return false };
+        let name = self.shown_name.get().map_or(self.key(), String::as_str);
+        let Some(end) = horizon::in_object(name) else { return false };
         // The rest of a small object costs less than a request for its index.
         let is_large = self.listed.len > LARGEST_PART;
         position >= self.listed.len
@@ -260,7 +283,7 @@ impl Object {
         drop(state);
         let behind = position - start + if start == 0 { read_before } else { 0 };
         // A look-up reads a few batches, and nothing follows them. A read from the start on is nearly always a scan.
-        let is_whole = start == 0 && position + len >= self.listed.len && len > KIB;
+        let is_whole = start == 0 && position + len >= self.listed.len && len > HEADER_V2_LEN as u64;
         let window = match start {
             _ if self.grain() != LOG_GRAIN => 0,
             0 if behind >= LOG_GRAIN / 2 || is_whole => 4 * behind.max(LOG_GRAIN / 4),

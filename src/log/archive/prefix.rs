@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 
 use crate::format::names::{PartitionDir, TieredFile};
-use crate::log::archive::narrowing::WantedTopics;
 use crate::log::archive::object::{Object, Remote};
+use crate::log::wanted::WantedTopics;
 use crate::net::s3::{Depth, ListedObject};
 use crate::storage::files::attached::tree::{File, Member, Tree, hash};
 use crate::threads::background;

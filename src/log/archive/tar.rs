@@ -132,7 +132,7 @@ impl Walk {
             b'1' => {
                 let target =
                     path(sparse::last(&pax, "linkpath"), &header.link_name_bytes().unwrap_or_default());
-                self.tree.find(&target).cloned().ok_or("it is a hard link to a file that the archive lacks")
+                self.tree.find(&target).ok_or("it is a hard link to a file that the archive lacks")
             }
             b'2' => Ok(Member::Other(FileType::Symlink)),
             b'3' | b'4' | b'6' => Ok(Member::Other(FileType::Fifo)),

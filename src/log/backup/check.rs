@@ -5,28 +5,31 @@ use std::convert::Infallible;
 
 use crate::format::names::BACKUP_MARK;
 use crate::log::LogError;
+use crate::log::backup::history::summaries::Summaries;
 use crate::log::backup::inventory::Inventory;
 use crate::log::backup::manifest::{Document, Run};
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::Store;
 use crate::log::problem::{Kind, Problem};
+use crate::threads::progress::{Step, Total, count_batches};
 use crate::threads::side_by_side::Crew;
 
 /// Each thread has one file in memory.
 const CREW: Crew = Crew::of(8);
 
-/// Returns the missing and the changed files of all runs.
-pub(crate) fn check(runs: &Runs) -> Vec<Problem> {
+/// Returns the missing and the changed files that these runs need.
+pub(crate) fn check(runs: &Runs, numbers: &[RunNumber]) -> Vec<Problem> {
     let store = &runs.store;
+    let step = Step::begin("comparing checksums", Total::Offsets(numbers.len() as u64));
     let mut errors = Vec::new();
     let mut problems = Vec::new();
     if store.get(BACKUP_MARK).ok().flatten().as_deref() != Some(MARK_TEXT.as_bytes()) {
         errors.push(store.fault(BACKUP_MARK, "it is missing or was changed"));
     }
     let mut previous = None;
-    for number in runs.numbers() {
-        let run = check_manifest(store, number, &mut problems);
+    let compare = |(run, mut found): (Option<Run>, Vec<Problem>)| {
+        problems.append(&mut found);
         if let Some(run) = &run {
             let files = new_files(store, run, previous.as_ref()).unwrap_or_else(|error| {
                 errors.push(error);
@@ -34,7 +37,7 @@ pub(crate) fn check(runs: &Runs) -> Vec<Problem> {
             });
             let Ok(()) = CREW.each(
                 &Vec::from_iter(files),
-                |file| store.get_checked(file).err(),
+                |file| store.get_checked(file).inspect(|bytes| count_batches(bytes.len() as u64, 0)).err(),
                 |error| {
                     errors.extend(error);
                     Ok::<(), Infallible>(())
@@ -42,7 +45,11 @@ pub(crate) fn check(runs: &Runs) -> Vec<Problem> {
             );
         }
         previous = run;
-    }
+        step.advance(1);
+        Ok::<(), Infallible>(())
+    };
+    let Ok(()) = CREW.each(numbers, |number| check_manifest(store, *number), compare);
+    problems.extend(previous.iter().flat_map(|last| check_summaries(store, last)));
     problems.extend(errors.into_iter().map(|error| problem(store, error)));
     problems.sort_by(|a, b| a.file.cmp(&b.file));
     problems.dedup();
@@ -64,7 +71,19 @@ fn documents_of(run: &Run) -> BTreeSet<Document> {
     run.contents.documents().cloned().chain(copies).collect()
 }
 
-fn check_manifest(store: &Store, number: RunNumber, problems: &mut Vec<Problem>) -> Option<Run> {
+/// Only the last run's summaries are checked, since later runs build on no others.
+fn check_summaries(store: &Store, run: &Run) -> Vec<Problem> {
+    let damage = match Summaries::of(store, &run.contents) {
+        Ok(mut summaries) => summaries.drop_damaged(store, |_| true),
+        Err(damage) => vec![damage],
+    };
+    let cause = "a summary is missing or corrupt. That costs only time, and a later run makes it again";
+    let file_of = |error| problem(store, error).file;
+    damage.into_iter().map(|error| Problem::of_file(&file_of(error), Kind::Missing, cause)).collect()
+}
+
+fn check_manifest(store: &Store, number: RunNumber) -> (Option<Run>, Vec<Problem>) {
+    let mut problems = Vec::new();
     let copy = names::manifest_copy(number);
     let mut found = None;
     for key in [&names::manifest(number), &copy] {
@@ -79,7 +98,7 @@ fn check_manifest(store: &Store, number: RunNumber, problems: &mut Vec<Problem>)
             Err(error) => problems.push(problem(store, error)),
         }
     }
-    found
+    (found, problems)
 }
 
 fn problem(store: &Store, error: LogError) -> Problem {

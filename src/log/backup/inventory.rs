@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use serde::{Deserialize, Serialize};
 
 use crate::log::LogError;
+use crate::log::backup::facts::RecordFacts;
 use crate::log::backup::manifest::{Contents, Document, Run};
 use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::Store;
@@ -18,8 +19,9 @@ use crate::units::{Offset, PartitionId};
 
 /// A list of this size takes in no others. This bounds the memory of a run.
 const FULL_BYTES: u64 = 4 << 20;
-/// The usual size of an entry in JSON, and of each of its aborted transactions.
+/// The usual size of an entry in JSON, of its facts, and of each of its aborted transactions.
 const ENTRY_BYTES: u64 = 128;
+const FACTS_BYTES: u64 = 80;
 const ABORTED_BYTES: u64 = 32;
 
 /// Segments in the order of their offsets, by their log.
@@ -39,6 +41,9 @@ pub(crate) struct SavedSegment {
     /// The transactions whose abort markers it has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) aborted: Vec<Aborted>,
+    /// `None` if only a reading of the segment can tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) facts: Option<RecordFacts>,
 }
 
 /// The logs whose segments are needed, each with its start.
@@ -62,9 +67,19 @@ impl LogId {
     }
 
     pub(crate) fn file(&self, segment: &SavedSegment) -> Document {
-        let partition = self.partition();
-        let path = format!("{}/{partition}/{}", names::directory(segment.run), segment.name);
-        Document { path, bytes: segment.bytes, crc32c: segment.name.crc32c }
+        segment.file(self.partition())
+    }
+
+    pub(super) fn topic(&self) -> &str {
+        self.partition().rsplit_once('-').map_or("", |(topic, _)| topic)
+    }
+}
+
+impl SavedSegment {
+    /// `partition` is the name of the partition's directory.
+    pub(crate) fn file(&self, partition: &str) -> Document {
+        let path = names::segment(self.run, partition, &self.name);
+        Document { path, bytes: self.bytes, crc32c: self.name.crc32c }
     }
 }
 
@@ -102,18 +117,24 @@ impl Inventory {
 
     /// Adds a segment. It replaces those from its base offset on, which were merged into it.
     pub(crate) fn add(&mut self, log: &LogId, segment: SavedSegment) {
-        let segments = self.0.entry(log.clone()).or_default();
-        segments.truncate(segments.partition_point(|earlier| earlier.name.base < segment.name.base));
-        segments.push(segment);
+        add_to(self.0.entry(log.clone()).or_default(), segment);
     }
 
     pub(crate) fn append(&mut self, later: Self) {
         for (log, segments) in later.0 {
-            segments.into_iter().for_each(|segment| self.add(&log, segment));
+            match self.0.entry(log).or_default() {
+                earlier if earlier.is_empty() => *earlier = segments,
+                earlier => segments.into_iter().for_each(|segment| add_to(earlier, segment)),
+            }
         }
     }
 
-    fn only(mut self, needed: &Starts) -> Self {
+    /// Returns an inventory for each log.
+    pub(super) fn into_logs(self) -> impl Iterator<Item = (LogId, Self)> {
+        self.0.into_iter().map(|(log, segments)| (log.clone(), Self(BTreeMap::from([(log, segments)]))))
+    }
+
+    pub(super) fn only(mut self, needed: &Starts) -> Self {
         self.0.retain(|log, segments| {
             let Some(start) = needed.get(log) else { return false };
             segments.retain(|segment| segment.name.end > *start);
@@ -139,11 +160,12 @@ impl Inventory {
     }
 
     fn estimated_bytes(&self) -> u64 {
-        self.0
-            .values()
-            .flatten()
-            .map(|segment| ENTRY_BYTES + segment.aborted.len() as u64 * ABORTED_BYTES)
-            .sum()
+        let bytes_of = |segment: &SavedSegment| {
+            ENTRY_BYTES
+                + segment.facts.map_or(0, |_| FACTS_BYTES)
+                + segment.aborted.len() as u64 * ABORTED_BYTES
+        };
+        self.0.values().flatten().map(bytes_of).sum()
     }
 
     /// Writes the new segments of a run. `lists` are those of the run before, and the result has those of this one.
@@ -170,6 +192,11 @@ impl Inventory {
         lists.push(written);
         Ok(lists)
     }
+}
+
+fn add_to(segments: &mut Vec<SavedSegment>, segment: SavedSegment) {
+    while segments.pop_if(|earlier| earlier.name.base >= segment.name.base).is_some() {}
+    segments.push(segment);
 }
 
 /// Writes those lists again that are mostly outdated. Otherwise readers would load the names of all segments that there ever were.
@@ -218,6 +245,7 @@ mod tests {
                             name: SegmentName { base, end: base.next(), ..name },
                             bytes: 1,
                             aborted: Vec::new(),
+                            facts: None,
                         },
                     );
                 }

@@ -70,6 +70,9 @@ pub(crate) struct Contents {
     /// The paths of the segments that the last check has missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<Document>,
+    /// The index of the summaries. It is derived, so it has no copy and is not among [`Self::documents`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) summaries: Option<Document>,
 }
 
 /// The last comparison of a backup's listing with the files that its runs need.
@@ -80,6 +83,18 @@ pub(crate) struct Check {
     pub(crate) files: usize,
     /// The runs that lack a file.
     pub(crate) damaged_runs: Vec<Range<RunNumber>>,
+    /// The next check, if it has begun and has found nothing new so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unfinished: Option<UnfinishedCheck>,
+}
+
+/// A check that goes on with a slice in each run.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct UnfinishedCheck {
+    pub(crate) time_ms: Timestamp,
+    pub(crate) files: usize,
+    /// The first run of the next slice.
+    pub(crate) next_run: RunNumber,
 }
 
 /// A file of the backup, and what it must contain.

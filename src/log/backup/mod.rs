@@ -13,9 +13,11 @@
 //! | `documents` | stores each JSON document twice |
 //! | `runs` | finds, reads and commits manifests |
 //! | `inventory` | the lists of segments that runs share |
+//! | `facts` | what the plan of a restore needs to know of a segment |
 //! | `transactions` | the aborted and the open transactions of a log |
 //! | `opening`, `shown` | chooses a run for a reader; the logs that it sees |
-//! | `history` | all kept runs as one source |
+//! | `scope` | the runs that `--list` and `verify` are limited to |
+//! | `history` | all kept runs as one source; the summaries of runs |
 //! | `rebuilding` | a corrupt segment, from the batches of other runs |
 //! | `survey` | finds missing files by a listing |
 //! | `check` | compares all files with their checksums |
@@ -24,7 +26,8 @@ pub(crate) mod check;
 pub(crate) mod clock;
 pub(crate) mod directory;
 mod documents;
-mod history;
+pub(crate) mod facts;
+pub(crate) mod history;
 pub(crate) mod inventory;
 pub(crate) mod kept;
 pub(crate) mod manifest;
@@ -32,7 +35,8 @@ pub(crate) mod names;
 pub(crate) mod opening;
 pub(crate) mod rebuilding;
 pub(crate) mod runs;
-pub(in crate::log) mod shown;
+pub(crate) mod scope;
+pub(crate) mod shown;
 mod source_losses;
 pub(crate) mod store;
 pub(crate) mod survey;

@@ -7,6 +7,7 @@
 //! data/00000042/topics.RANDOM.json          a document
 //! data/00000042/copy-of-topics.RANDOM.json  its copy
 //! data/00000042/orders-0/BASE.FACTS.log     a segment
+//! data/00000042/summary.RANDOM.json.zst     a derived file
 //! ```
 
 use std::fmt;
@@ -21,15 +22,20 @@ use crate::units::{Offset, Timestamp};
 /// Runs count from 1.
 pub(crate) type RunNumber = u32;
 
+/// The names have room for eight digits.
+pub(super) const MAX_RUN: RunNumber = 99_999_999;
+
 pub(crate) const RUNS: &str = "runs";
 pub(crate) const DATA: &str = "data";
 /// The name under which all runs are shown as one data directory. The backup has no such file.
 pub(crate) const HISTORY: &str = "history";
+/// Begins the name of a file in which an attempt at a run describes its segments.
+pub(crate) const JOURNAL: &str = "journal";
 /// Begins the name of a local file that is being written.
 pub(crate) const DRAFT: &str = ".draft-";
 
 /// All that a run has to know of a segment. So a listing is enough to take over the segments of a run that has died.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct SegmentName {
     pub(crate) base: Offset,
@@ -43,14 +49,19 @@ pub(crate) struct SegmentName {
     /// The checksum of the last batch, unless compaction has rewritten that.
     pub(crate) last_crc: Option<u32>,
     pub(crate) has_transactions: bool,
-    /// Keeps two writers from using one name.
+    /// Keeps two writers from using one name. The segments that one reading of a partition has written share it.
     pub(crate) random: u32,
     /// See [`Self::linked`].
     pub(crate) link: u32,
 }
 
 pub(crate) fn manifest(run: RunNumber) -> String {
-    format!("{RUNS}/{run:08}.json")
+    before_manifest(run) + ".json"
+}
+
+/// Returns the name from which a listing has the manifest of this run and the later ones.
+pub(super) fn before_manifest(run: RunNumber) -> String {
+    format!("{RUNS}/{run:08}")
 }
 
 pub(crate) fn manifest_copy(run: RunNumber) -> String {
@@ -63,6 +74,15 @@ pub(crate) fn directory(run: RunNumber) -> String {
 
 pub(crate) fn new_document(run: RunNumber, kind: &str) -> String {
     format!("{}/{kind}.{:016x}.json", directory(run), random())
+}
+
+/// Returns a path for compressed JSON that only saves time, and so has no copy.
+pub(crate) fn new_derived(run: RunNumber, kind: &str) -> String {
+    new_document(run, kind) + ".zst"
+}
+
+pub(crate) fn segment(run: RunNumber, partition: &str, name: &SegmentName) -> String {
+    format!("{}/{partition}/{name}", directory(run))
 }
 
 pub(crate) fn document_copy(path: &str) -> String {
@@ -111,6 +131,11 @@ pub(crate) fn link_of(text: &str) -> u32 {
     hash_of(text) as u32
 }
 
+/// Returns what takes the place of the previous link, for a segment whose writer may have missed a tombstone.
+pub(crate) const fn doubted(link: u32) -> u32 {
+    !link
+}
+
 pub(crate) fn hash_of(text: &str) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(text.as_bytes());
@@ -143,11 +168,12 @@ impl SegmentName {
             if text == "x" { Some(None) } else { text.parse().ok().map(Some) }
         }
         let hex = |text| u32::from_str_radix(text, 16).ok();
-        let parts: Vec<_> = name.split(['.', '_']).collect();
-        let [base, end, crc32c, time, offset, epoch, crc, transactions, random, link, "log"] = parts[..]
-        else {
+        let mut parts = name.split(['.', '_']);
+        let [base, end, crc32c, time, offset, epoch, crc, transactions, random, link, suffix] =
+            std::array::from_fn(|_| parts.next().unwrap_or_default());
+        if suffix != "log" || parts.next().is_some() {
             return None;
-        };
+        }
         Some(Self {
             base: Offset(base.parse().ok()?),
             end: Offset(end.parse().ok()?),

@@ -1,18 +1,19 @@
 //! Chooses the run that a reader wants, and finds its segments.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use crate::log::LogError;
 use crate::log::backup::history;
 use crate::log::backup::manifest::{Run, Verdict};
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::Runs;
-use crate::log::backup::shown::ShownLogs;
-use crate::log::backup::store::or_damage;
+use crate::log::backup::scope::{RunScope, last_begun_by};
+use crate::log::backup::shown::{ShownLogs, ShownSegment};
 use crate::log::backup::survey::newest_whole_run;
 use crate::log::backup::topics::{FormerTopic, Log, Stamp, Topics, change_commits};
 use crate::log::gap::{Cause, Gap};
+use crate::log::wanted::{Chosen, WantedTopics};
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 /// The run that the user wants to read.
@@ -33,6 +34,10 @@ pub(crate) struct OpenRun {
     /// The run that has the files. For a deleted run it is the newest one.
     pub(crate) holder: Run,
     pub(crate) topics: Topics,
+    /// The runs that `verify` is limited to.
+    pub(crate) scope: RunScope,
+    /// Of the topics that were opened.
+    segments: BTreeMap<TopicPartition, Arc<[ShownSegment]>>,
     wanted: Wanted,
     /// The first warning about the history of each topic. The newest run's cut knows nothing of such older records.
     doubts: BTreeMap<String, String>,
@@ -53,7 +58,12 @@ impl Wanted {
 }
 
 impl OpenRun {
-    pub(in crate::log) fn new(runs: Runs, wanted: Wanted) -> Result<(Self, ShownLogs), LogError> {
+    /// With `only`, it may leave out the logs of the other topics.
+    pub(in crate::log) fn new(
+        runs: Runs,
+        wanted: Wanted,
+        only: Option<&WantedTopics>,
+    ) -> Result<(Self, ShownLogs), LogError> {
         let number = match wanted {
             Wanted::Newest | Wanted::History => runs.last,
             Wanted::Number(number) => number,
@@ -62,9 +72,9 @@ impl OpenRun {
         let remains = if is_stored(&runs, number)? { None } else { Some(remains_of_deleted(&runs, wanted)?) };
         let stamp = remains.as_ref().map(|(stamp, _)| *stamp);
         let read = match remains {
-            Some((_, topics)) => read_run(&runs, runs.last, Some(topics)),
-            None if wanted == Wanted::History => history::read(&runs),
-            None => read_run(&runs, number, None),
+            Some((_, topics)) => read_run(&runs, runs.last, Some(topics), only),
+            None if wanted == Wanted::History => history::read(&runs, only),
+            None => read_run(&runs, number, None, only),
         };
         let (holder, topics, logs) = read.map_err(|error| with_way_out(&runs, error))?;
         let stamp = stamp.unwrap_or_else(|| holder.stamp());
@@ -75,6 +85,8 @@ impl OpenRun {
             .collect();
         Ok((
             Self {
+                scope: RunScope::default(),
+                segments: logs.logs.iter().map(|(name, log)| (name.clone(), log.segments.clone())).collect(),
                 runs,
                 stamp,
                 holder,
@@ -129,8 +141,17 @@ impl OpenRun {
         log_in(&self.topics, partition)
     }
 
+    pub(crate) fn segments(&self, partition: &TopicPartition) -> &[ShownSegment] {
+        self.segments.get(partition).map_or(&[], |segments| segments)
+    }
+
     pub(crate) fn is_history(&self) -> bool {
         self.wanted == Wanted::History
+    }
+
+    /// Whether the user has written `BACKUP/run-N`, which means the same records at any time.
+    pub(crate) const fn is_named_by_number(&self) -> bool {
+        matches!(self.wanted, Wanted::Number(_))
     }
 
     /// Returns the SOURCE that names it.
@@ -229,10 +250,12 @@ fn read_run(
     runs: &Runs,
     number: RunNumber,
     topics: Option<Topics>,
+    only: Option<&WantedTopics>,
 ) -> Result<(Run, Topics, ShownLogs), LogError> {
     let run = runs.get(number)?;
-    let topics = topics.map_or_else(|| runs.store.read(&run.contents.topics), Ok)?;
-    let logs = ShownLogs::of_run(&runs.store, &run.contents, &topics)?;
+    let topics: Topics = topics.map_or_else(|| runs.store.read(&run.contents.topics), Ok)?;
+    let chosen = Chosen::new(only, |name| topics.current.contains_key(name));
+    let logs = ShownLogs::of_run(&runs.store, &run, &topics, chosen)?;
     Ok((run, topics, logs))
 }
 
@@ -242,8 +265,8 @@ fn is_stored(runs: &Runs, number: RunNumber) -> Result<bool, LogError> {
         return Ok(number <= runs.last);
     }
     // A writer that came too late leaves a manifest without a copy.
-    let is_waiting =
-        runs.listed.manifests.contains(&number) && runs.store.get(&names::manifest_copy(number))?.is_some();
+    let is_waiting = runs.store.get(&names::manifest(number))?.is_some()
+        && runs.store.get(&names::manifest_copy(number))?.is_some();
     if is_waiting {
         tracing::warn!("run {number} was removed. Its files stay only until the end of the grace period");
     }
@@ -277,30 +300,4 @@ fn remains_of_deleted(runs: &Runs, wanted: Wanted) -> Result<(Stamp, Topics), Lo
     }
     let current = former.into_iter().map(|former| (former.name, former.topic)).collect();
     Ok((stamp, Topics { current, ..Topics::default() }))
-}
-
-/// Returns the last kept run that began by a time.
-fn last_begun_by(runs: &Runs, time: Timestamp) -> Result<Option<RunNumber>, LogError> {
-    let numbers: Vec<_> = runs.numbers().collect();
-    let unordered = runs.newest.as_ref().and_then(|newest| newest.times.last_unordered_run);
-    let is_surely_later = |number: RunNumber| {
-        Some(number) > unordered && runs.get(number).is_ok_and(|run| run.times.ordered_ms > time)
-    };
-    let candidates = numbers.partition_point(|number| !is_surely_later(*number));
-    let mut next_time = Timestamp(jiff::Timestamp::now().as_millisecond());
-    for run in runs.read(numbers[..candidates].iter().rev().copied()) {
-        let Ok(run) = or_damage(run)?.inspect_err(|damage| tracing::warn!("as_of skips a run: {damage}"))
-        else {
-            continue;
-        };
-        let own = run.times.own();
-        // If the run before is also later than the run after, it is the one with the wrong clock.
-        let is_behind = own < run.times.previous() && run.times.previous() <= next_time;
-        match (own <= time, is_behind) {
-            (true, false) => return Ok(Some(run.number)),
-            (true, true) => tracing::warn!("as_of skips run {}, whose clock was behind", run.number),
-            (false, _) => next_time = own,
-        }
-    }
-    Ok(None)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use crate::format::names::BACKUP_MARK;
@@ -19,6 +19,9 @@ use crate::units::Timestamp;
 pub(crate) const MARK_TEXT: &str =
     "This is a backup of Kafka topics. `topicfs backup --list` shows its runs.\n";
 
+/// The number of keys in a page of a bucket's listing.
+const PAGE: RunNumber = 1000;
+
 /// The runs of a backup.
 #[derive(Debug)]
 pub(crate) struct Runs {
@@ -34,24 +37,21 @@ pub(crate) struct Runs {
 /// The files in `runs/`.
 #[derive(Debug, Default)]
 pub(crate) struct RunFiles {
-    /// In order. The first ones may be of removed runs.
+    /// In order. The first ones may be of removed runs. Of the many runs in a bucket, only the first and the last ones are here.
     pub(crate) manifests: Vec<RunNumber>,
     pub(crate) prunings: Vec<Pruning>,
 }
 
 impl Runs {
     pub(crate) fn open(store: &Arc<Store>) -> Result<Self, LogError> {
-        let listed = store.run_files()?;
+        let listed = store.run_files(0)?;
         let mut last =
             listed.manifests.last().map_or_else(|| store.last_manifest_copy(), |last| Ok(*last))?;
         // A run may have been committed since the listing, or its manifest may be lost.
         while store.get(&names::manifest_copy(last + 1))?.is_some() {
             last += 1;
         }
-        let earlier = listed.manifests.iter().copied().filter(|number| *number < last);
-        let mut candidates = earlier.chain((last > 0).then_some(last)).rev();
-        let newest =
-            candidates.find_map(|number| store.run(number).map(Result::ok).transpose()).transpose()?;
+        let newest = store.newest_readable(last)?;
         // A copy of a backup may have a pruning without the runs that it keeps.
         let prunings = listed.prunings.iter().filter(|pruning| pruning.kept.first_run <= last);
         let decisions = newest.iter().map(|run| &run.kept).chain(prunings.map(|pruning| &pruning.kept));
@@ -107,6 +107,39 @@ impl Runs {
     }
 }
 
+impl RunFiles {
+    /// Finds the first and the last page of a listing, since a year has up to a hundred. See [`Store::page_from`].
+    fn search(
+        first: RunNumber,
+        mut page_from: impl FnMut(RunNumber) -> Result<(Self, bool), LogError>,
+    ) -> Result<Self, LogError> {
+        let mut files = Self::default();
+        let mut from = first;
+        let mut listed_below = first;
+        let mut none_from = None;
+        let mut leap = 4 * PAGE;
+        loop {
+            let (mut page, is_last) = page_from(from)?;
+            match page.manifests.last() {
+                None if from > listed_below => none_from = Some(from),
+                last => {
+                    listed_below = last.map_or(from, |last| last + 1);
+                    files.manifests.append(&mut page.manifests);
+                    if is_last {
+                        return Ok(Self { prunings: page.prunings, ..files });
+                    }
+                }
+            }
+            from = match none_from.map(|end: RunNumber| end.saturating_sub(listed_below)) {
+                None => listed_below.saturating_add(leap).min(names::MAX_RUN).max(listed_below),
+                Some(0..PAGE) => listed_below,
+                Some(open) => listed_below + open / 2,
+            };
+            leap = leap.saturating_mul(2);
+        }
+    }
+}
+
 impl Run {
     pub(crate) fn stamp(&self) -> Stamp {
         Stamp { number: self.number, time_ms: self.times.own() }
@@ -124,18 +157,50 @@ impl Store {
         if self.get(BACKUP_MARK)?.is_some() {
             return Ok(true);
         }
-        self.run_files()?.manifests.pop().map_or(Ok(false), |last| Ok(self.run(last)?.is_ok()))
+        self.run_files(0)?.manifests.pop().map_or(Ok(false), |last| Ok(self.run(last)?.is_ok()))
     }
 
-    pub(crate) fn run_files(&self) -> Result<RunFiles, LogError> {
-        let mut files = RunFiles::default();
-        self.list(names::RUNS, &mut |key, _| {
-            files.manifests.extend(names::run_of(key));
-            files.prunings.extend(Pruning::parse(key));
+    /// Lists `runs/` from a run on.
+    fn run_files(&self, first: RunNumber) -> Result<RunFiles, LogError> {
+        RunFiles::search(first, |from| self.page_from(from))
+    }
+
+    /// Also returns whether the listing has ended. A directory is read whole in any case, so it has one page.
+    fn page_from(&self, first: RunNumber) -> Result<(RunFiles, bool), LogError> {
+        let mut page = RunFiles::default();
+        let flow = self.list_after(names::RUNS, &names::before_manifest(first), &mut |key, _| {
+            page.manifests.extend(names::run_of(key));
+            page.prunings.extend(Pruning::parse(key));
+            let is_full = self.remote.is_some() && page.manifests.len() >= PAGE as usize;
+            if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        page.manifests.sort_unstable();
+        Ok((page, flow.is_continue()))
+    }
+
+    /// Returns those of the runs that have a manifest, in order.
+    pub(crate) fn manifests(&self, runs: Range<RunNumber>) -> Result<Vec<RunNumber>, LogError> {
+        let mut found = Vec::new();
+        _ = self.list_after(names::RUNS, &names::before_manifest(runs.start), &mut |key, _| {
+            match names::run_of(key) {
+                Some(run) if run >= runs.end => return ControlFlow::Break(()),
+                run => found.extend(run),
+            }
             ControlFlow::Continue(())
         })?;
-        files.manifests.sort_unstable();
-        Ok(files)
+        found.sort_unstable();
+        Ok(found)
+    }
+
+    fn newest_readable(&self, last: RunNumber) -> Result<Option<Run>, LogError> {
+        if last == 0 {
+            return Ok(None);
+        }
+        if let Ok(run) = self.run(last)? {
+            return Ok(Some(run));
+        }
+        let mut earlier = self.manifests(0..last)?.into_iter().rev();
+        earlier.find_map(|number| self.run(number).map(Result::ok).transpose()).transpose()
     }
 
     /// Finds the last run of a backup whose only manifest is lost. 0 if there is none.
@@ -184,7 +249,7 @@ impl Store {
             published?;
         }
         // While a writer has stalled, others may have used its number, and deleted that manifest again.
-        let RunFiles { mut manifests, prunings } = self.run_files()?;
+        let RunFiles { mut manifests, prunings } = self.run_files(run.number)?;
         let later = manifests.pop().filter(|newest| *newest > run.number);
         let later = later.map(|newest| self.run(newest)?).transpose()?;
         let is_pruned = prunings.iter().any(|pruning| !pruning.kept.contains(run.number));
@@ -199,10 +264,44 @@ impl Store {
 
     /// Whether this run or a later one is committed. Its writer removes the files of the others, which then fail in any way.
     pub(crate) fn has_reached(&self, run: RunNumber) -> bool {
-        self.run_files().is_ok_and(|all| all.manifests.last() >= Some(&run))
+        self.page_from(run).is_ok_and(|(page, _)| !page.manifests.is_empty())
     }
 
     pub(crate) fn overtaken(&self, run: RunNumber) -> LogError {
         self.fault("", format!("another writer has committed run {run} first, so this one doesn't count"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_search_finds_the_first_and_the_last_manifest_and_the_prunings_in_few_pages() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let pruning = Pruning { kept: Kept::ALL, time: Timestamp(0) };
+        for _ in 0..300 {
+            let first = random.u32(1..200_000);
+            let count = [0, 1, PAGE, 2 * PAGE, 5 * PAGE, random.u32(..110_000)][random.usize(..6)];
+            let lost = first + random.u32(..=count)..first + random.u32(..=count);
+            let spared = random.bool().then_some(first / 2);
+            let all = Vec::from_iter(
+                spared.into_iter().chain(first..first + count).filter(|run| !lost.contains(run)),
+            );
+            let mut pages = 0;
+            let page_from = |from| {
+                pages += 1;
+                let rest = &all[all.partition_point(|run| *run < from)..];
+                let manifests = Vec::from_iter(rest.iter().copied().take(PAGE as usize));
+                let is_last = rest.len() < PAGE as usize;
+                Ok((
+                    RunFiles { manifests, prunings: Vec::from_iter(is_last.then(|| pruning.clone())) },
+                    is_last,
+                ))
+            };
+            let found = RunFiles::search(0, page_from).unwrap();
+            assert_eq!([found.manifests.first(), found.manifests.last()], [all.first(), all.last()]);
+            assert!(found.prunings.len() == 1 && pages <= 16, "{pages}");
+        }
     }
 }

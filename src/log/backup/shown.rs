@@ -2,20 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::log::LogError;
+use crate::log::backup::history::summaries::Summaries;
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, starts};
-use crate::log::backup::manifest::{Contents, Document};
+use crate::log::backup::manifest::Run;
 use crate::log::backup::rebuilding::Copies;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
 use crate::log::transactions::outcomes::TransactionOutcomes;
-use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::log::wanted::Chosen;
+use crate::units::{Offset, TopicPartition};
+
+/// Inventories of this size cost less than the round trip for the index of the summaries.
+const SMALL_INVENTORY_BYTES: u64 = 64 << 10;
 
 #[derive(Debug, Default)]
 pub(in crate::log) struct ShownLogs {
     pub(in crate::log) logs: BTreeMap<TopicPartition, ShownLog>,
-    /// The texts for each reader of a topic.
+    /// The texts for each reader of a topic. It has an entry for each topic that is shown.
     pub(in crate::log) warnings: BTreeMap<String, Vec<String>>,
     /// The reason why any topic may lack records.
     pub(in crate::log) fault: Option<String>,
@@ -23,37 +29,53 @@ pub(in crate::log) struct ShownLogs {
 
 #[derive(Debug, Default)]
 pub(in crate::log) struct ShownLog {
-    /// By their base offsets.
-    pub(in crate::log) segments: BTreeMap<Offset, ShownSegment>,
+    /// In the order of their base offsets.
+    pub(in crate::log) segments: Arc<[ShownSegment]>,
     /// `None` if only a scan can tell.
     pub(in crate::log) outcomes: Option<TransactionOutcomes>,
 }
 
 #[derive(Debug)]
-pub(in crate::log) enum ShownSegment {
-    Stored {
-        file: Document,
-        positions: Range<u64>,
-        /// The largest timestamp of the whole file, with its offset.
-        newest: (Timestamp, Offset),
-        copies: Option<Box<Copies>>,
-    },
+pub(crate) struct ShownSegment {
+    pub(crate) base: Offset,
+    /// The file that has the records. Its aborted transactions are left out.
+    pub(crate) saved: SavedSegment,
+    /// `None` for the file as it is.
+    pub(in crate::log) part: Option<Box<Part>>,
+}
+
+#[derive(Debug)]
+pub(in crate::log) enum Part {
+    /// The whole file, which other runs can replace if it is corrupt.
+    Replaceable(Copies),
+    Positions(Range<u64>),
     /// A part of a batch.
     Made(Vec<u8>),
 }
 
 impl ShownLogs {
-    pub(super) fn of_run(store: &Store, contents: &Contents, topics: &Topics) -> Result<Self, LogError> {
-        let inventory = Inventory::read(store, &contents.inventories, &starts(topics.current.iter()))?;
+    pub(super) fn of_run(
+        store: &Store,
+        run: &Run,
+        topics: &Topics,
+        chosen: Chosen<'_>,
+    ) -> Result<Self, LogError> {
+        let topics = topics.current.iter().filter(|(name, _)| chosen.has(name));
+        let needed = starts(topics.clone());
+        let lists = &run.contents.inventories;
+        // A summary may know segments that the run has lost with an inventory.
+        let is_sound = topics.clone().flat_map(|(_, topic)| topic.logs.values()).all(|log| !log.lacks_files);
+        let is_large = lists.iter().map(|list| list.bytes).sum::<u64>() > SMALL_INVENTORY_BYTES;
+        let summarised = (chosen != Chosen::All && is_sound && is_large)
+            .then(|| Summaries::segments_of(store, run, chosen, &needed))
+            .flatten();
+        let inventory = summarised.map_or_else(|| Inventory::read(store, lists, &needed), Ok)?;
         let mut shown = Self::default();
-        for (name, topic) in &topics.current {
+        for (name, topic) in topics {
+            shown.warnings.insert(name.clone(), Vec::new());
             for (partition, log) in &topic.logs {
-                let id = LogId::new(name, *partition, log);
-                let saved = inventory.of(&id);
-                let segments = saved
-                    .iter()
-                    .map(|one| (one.name.base, ShownSegment::new(&id, one, 0..one.bytes)))
-                    .collect();
+                let saved = inventory.of(&LogId::new(name, *partition, log));
+                let segments = saved.iter().map(|one| ShownSegment::new(one.name.base, one, None)).collect();
                 let partition = TopicPartition { topic: name.clone(), partition: *partition };
                 shown.logs.insert(partition, ShownLog { segments, outcomes: log.outcomes(saved) });
             }
@@ -63,7 +85,12 @@ impl ShownLogs {
 }
 
 impl ShownSegment {
-    pub(super) fn new(log: &LogId, segment: &SavedSegment, positions: Range<u64>) -> Self {
-        Self::Stored { file: log.file(segment), positions, newest: segment.name.newest, copies: None }
+    pub(super) fn new(base: Offset, segment: &SavedSegment, part: Option<Part>) -> Self {
+        Self { base, saved: SavedSegment { aborted: Vec::new(), ..*segment }, part: part.map(Box::new) }
+    }
+
+    /// Whether it shows all of its file.
+    pub(crate) fn is_whole(&self) -> bool {
+        matches!(self.part.as_deref(), None | Some(Part::Replaceable(_)))
     }
 }

@@ -5,9 +5,10 @@
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use tempfile::TempPath;
@@ -18,7 +19,7 @@ use crate::log::backup::directory::{Directory, SINGLE_WRITER_ADVICE, Writers};
 use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{self, RunNumber};
 use crate::net::s3::writing::Encryption;
-use crate::net::s3::{Bucket, Depth};
+use crate::net::s3::{Bucket, Depth, ListedObject};
 use crate::storage::cache::room::nameless_in;
 use crate::storage::files;
 use crate::storage::files::attached::stored::StoredFile;
@@ -98,10 +99,7 @@ impl Store {
 
     /// Returns a whole file; `None` if there is none.
     pub(crate) fn get(&self, key: &str) -> Result<Option<Vec<u8>>, LogError> {
-        if key.split('/').any(|part| ["", ".."].contains(&part)) {
-            return Err(self.fault("", format!("it names the file {key}, which lies outside")));
-        }
-        let path = self.root.join(key);
+        let path = self.path_of(key)?;
         let bytes = match &self.remote {
             Some(remote) => remote.bucket.get(&remote.key(key), MAX_FILE_BYTES),
             None => unless_missing(files::read_small(&path, MAX_FILE_BYTES)),
@@ -110,6 +108,31 @@ impl Store {
             Some(libc::EIO) => self.fault(key, format!("the disk can't read this file: {error}")),
             _ => failed(&path, "read", error),
         })
+    }
+
+    /// Returns some bytes of a file that has `len` bytes.
+    pub(super) fn get_part(&self, key: &str, len: u64, positions: Range<u64>) -> Result<Vec<u8>, LogError> {
+        let path = self.path_of(key)?;
+        let mut bytes = vec![0; positions.end.saturating_sub(positions.start).min(MAX_FILE_BYTES) as usize];
+        let read = match &self.remote {
+            Some(remote) => {
+                let object =
+                    ListedObject { key: remote.key(key), len, etag: None, modified: SystemTime::UNIX_EPOCH };
+                remote.bucket.read(&object, positions.start, &mut bytes)
+            }
+            None => files::open(&path)
+                .and_then(|file| files::read_full(&file, &mut bytes, positions.start))
+                .map(|len| bytes.truncate(len)),
+        };
+        read.map_err(|error| failed(&path, "read", error))?;
+        Ok(bytes)
+    }
+
+    fn path_of(&self, key: &str) -> Result<PathBuf, LogError> {
+        if key.split('/').any(|part| ["", ".."].contains(&part)) {
+            return Err(self.fault("", format!("it names the file {key}, which lies outside")));
+        }
+        Ok(self.root.join(key))
     }
 
     /// Describes a file for another process. A bucket is not asked.
@@ -146,24 +169,45 @@ impl Store {
     pub(crate) fn list(&self, directory: &str, visit: Visit<'_>) -> Result<(), LogError> {
         let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
         let listed = match &self.remote {
-            Some(remote) => remote.bucket.list(&remote.key(&prefix), Depth::All, |object| {
-                let key = object.key.strip_prefix(&remote.prefix).filter(|_| !object.key.ends_with('/'));
-                Ok(key.map_or(ControlFlow::Continue(()), |key| visit(key, object.len)))
-            }),
-            None => self.walk(&prefix, visit).map(drop),
+            Some(remote) => remote
+                .bucket
+                .list(&remote.key(&prefix), Depth::All, |object| Ok(remote.visit(&object, visit))),
+            None => self.walk(&prefix, "", visit).map(drop),
         };
         listed.map_err(|error| failed(&self.root.join(directory), "list", error))
     }
 
-    fn walk(&self, prefix: &str, visit: Visit<'_>) -> io::Result<ControlFlow<()>> {
+    /// Like [`Self::list`], from the name `after` on. That lies right in the directory, and is not the name of a file.
+    ///
+    /// Returns `Break` if it has stopped. If a server's listing is not in order, it never does.
+    pub(super) fn list_after(
+        &self,
+        directory: &str,
+        after: &str,
+        visit: Visit<'_>,
+    ) -> Result<ControlFlow<()>, LogError> {
+        let prefix = format!("{directory}/");
+        let listed = match &self.remote {
+            Some(remote) => remote
+                .bucket
+                .list_after(&remote.key(&prefix), &remote.key(after), |object| remote.visit(&object, visit)),
+            None => self.walk(&prefix, after, visit),
+        };
+        listed.map_err(|error| failed(&self.root.join(directory), "list", error))
+    }
+
+    fn walk(&self, prefix: &str, after: &str, visit: Visit<'_>) -> io::Result<ControlFlow<()>> {
         let entries = unless_missing(files::read_dir(&self.root.join(prefix)))?.into_iter().flatten();
         let mut names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
         names.sort_unstable();
         // A new volume has this directory, which only root may list.
         for name in names.iter().filter(|name| *name != "lost+found") {
             let key = format!("{prefix}{}", name.display());
+            if key.as_str() < after {
+                continue;
+            }
             let flow = match unless_missing(files::lstat(&self.root.join(prefix).join(name)))? {
-                Some(stat) if stat.is_dir() => self.walk(&format!("{key}/"), visit)?,
+                Some(stat) if stat.is_dir() => self.walk(&format!("{key}/"), "", visit)?,
                 Some(stat) => visit(&key, stat.len()),
                 None => ControlFlow::Continue(()),
             };
@@ -228,6 +272,11 @@ impl Store {
 impl RemoteStore {
     pub(in crate::log) fn key(&self, below_root: &str) -> String {
         format!("{}{below_root}", self.prefix)
+    }
+
+    fn visit(&self, object: &ListedObject, visit: Visit<'_>) -> ControlFlow<()> {
+        let key = object.key.strip_prefix(&self.prefix).filter(|_| !object.key.ends_with('/'));
+        key.map_or(ControlFlow::Continue(()), |key| visit(key, object.len))
     }
 
     fn upload(&self, draft: &Draft, below_root: &str, writers: Writers) -> io::Result<()> {

@@ -14,6 +14,12 @@ use crate::storage::files::attached::tree::hash;
 use crate::threads::side_by_side::Crew;
 use crate::units::Timestamp;
 
+/// The directories are listed in up to so many parts at once. Each part has at least so many runs.
+const MAX_STRIPES: usize = 16;
+const STRIPE_RUNS: usize = 32;
+/// Each thread has an inventory in memory.
+const CREW: Crew = Crew::of(16);
+
 /// The files that a backup lacks. A file with a wrong size counts as missing.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
@@ -38,8 +44,11 @@ pub(crate) enum Replaceable {
 /// The files in `data/`. A backup may have millions, so only hashes are kept.
 #[derive(Debug, Default)]
 struct Listing {
+    /// The runs whose directories were listed.
+    directories: Range<RunNumber>,
     /// Of path and size, in order.
     hashes: Vec<u64>,
+    manifests: Vec<RunNumber>,
     manifest_copies: BTreeSet<RunNumber>,
 }
 
@@ -53,7 +62,7 @@ enum Segments {
 
 impl Survey {
     pub(crate) fn of(runs: &Runs) -> Result<Self, LogError> {
-        let survey = Self::of_listing(runs)?;
+        let survey = Self::of_slice(runs, 0..runs.last + 1)?;
         if survey.lost_segments.is_empty() && survey.unreadable_runs.is_empty() && survey.missing.is_empty() {
             return Ok(survey);
         }
@@ -62,12 +71,13 @@ impl Survey {
         if now.kept == runs.kept || now.last != runs.last { Ok(survey) } else { Self::of(&now) }
     }
 
-    fn of_listing(runs: &Runs) -> Result<Self, LogError> {
-        let listing = Listing::of(&runs.store)?;
+    /// Compares only the files in the directories of these runs. A slice begins at 0, or behind the first run that is not spared.
+    pub(crate) fn of_slice(runs: &Runs, slice: Range<RunNumber>) -> Result<Self, LogError> {
+        let listing = Listing::of(runs, slice.clone())?;
         let mut survey = Self::default();
-        let mut previous = None;
-        Crew::FOR_REQUESTS.each(
-            &Vec::from_iter(runs.numbers()),
+        let mut previous = slice.start.checked_sub(1);
+        CREW.each(
+            &Vec::from_iter(runs.numbers().filter(|run| slice.contains(run))),
             |number| (*number, listing.compare(runs, *number, Segments::Added)),
             |(number, mut found)| {
                 if found.is_ok() && previous != Some(number - 1) {
@@ -94,7 +104,16 @@ impl Survey {
 
     /// Returns the result for a manifest.
     pub(crate) fn check(&self, runs: &Runs, time_ms: Timestamp) -> Result<Check, LogError> {
-        Ok(Check { time_ms, files: self.listing.hashes.len(), damaged_runs: self.damaged_runs(runs)? })
+        Ok(Check {
+            time_ms,
+            files: self.file_count(),
+            damaged_runs: self.damaged_runs(runs)?,
+            unfinished: None,
+        })
+    }
+
+    pub(crate) const fn file_count(&self) -> usize {
+        self.listing.hashes.len()
     }
 
     /// Returns the runs that can't be read, or whose current topics lack a segment.
@@ -141,7 +160,7 @@ impl Survey {
 
 /// Returns the newest run that has all its files.
 pub(super) fn newest_whole_run(runs: &Runs) -> Result<Option<RunNumber>, LogError> {
-    let listing = Listing::of(&runs.store)?;
+    let listing = Listing::of(runs, 0..runs.last + 1)?;
     let mut below = RunNumber::MAX;
     for number in runs.numbers().rev() {
         if number < below
@@ -162,21 +181,47 @@ pub(crate) fn ranges_of(runs: &[RunNumber]) -> Vec<Range<RunNumber>> {
 }
 
 impl Listing {
-    fn of(store: &Store) -> Result<Self, LogError> {
-        let mut listing = Self::default();
-        store.list(names::DATA, &mut |key, bytes| {
-            listing.hashes.push(hash((key, bytes)));
-            listing
-                .manifest_copies
-                .extend(names::run_of(key).filter(|run| names::manifest_copy(*run) == key));
-            ControlFlow::Continue(())
-        })?;
+    fn of(runs: &Runs, directories: Range<RunNumber>) -> Result<Self, LogError> {
+        let store = &runs.store;
+        let kept = Vec::from_iter(runs.numbers().filter(|run| directories.contains(run)));
+        let mut starts =
+            Vec::from_iter(kept.iter().copied().step_by(STRIPE_RUNS.max(kept.len().div_ceil(MAX_STRIPES))));
+        starts.first_mut().into_iter().for_each(|first| *first = directories.start);
+        starts.push(directories.end);
+        let stripes = Vec::from_iter(starts.windows(2).map(|pair| pair[0]..pair[1]));
+        let manifests = store.manifests(directories.clone())?;
+        let mut listing = Self { directories, manifests, ..Self::default() };
+        Crew::of(MAX_STRIPES).each(
+            &stripes,
+            |stripe| Self::of_stripe(store, stripe),
+            |stripe| {
+                let stripe = stripe?;
+                listing.hashes.extend(stripe.hashes);
+                listing.manifest_copies.extend(stripe.manifest_copies);
+                Ok::<(), LogError>(())
+            },
+        )?;
         listing.hashes.sort_unstable();
         Ok(listing)
     }
 
+    fn of_stripe(store: &Store, runs: &Range<RunNumber>) -> Result<Self, LogError> {
+        let mut stripe = Self::default();
+        _ = store.list_after(names::DATA, &names::directory(runs.start), &mut |key, bytes| {
+            match names::run_of(key) {
+                Some(run) if run >= runs.end => return ControlFlow::Break(()),
+                run => stripe.manifest_copies.extend(run.filter(|run| names::manifest_copy(*run) == key)),
+            }
+            stripe.hashes.push(hash((key, bytes)));
+            ControlFlow::Continue(())
+        })?;
+        Ok(stripe)
+    }
+
+    /// A file of another slice counts as present.
     fn has(&self, file: &Document) -> bool {
         self.hashes.binary_search(&hash((file.path.as_str(), file.bytes))).is_ok()
+            || names::run_of(&file.path).is_some_and(|run| run < self.directories.start)
     }
 
     /// Returns the files that one run lacks.
@@ -185,7 +230,7 @@ impl Listing {
         let mut missing = self.missing_documents(&runs.store, &run)?;
         let manifest = names::manifest(number);
         let copy = names::manifest_copy(number);
-        if runs.listed.manifests.binary_search(&number).is_err() {
+        if self.manifests.binary_search(&number).is_err() {
             missing.insert(manifest, Replaceable::Manifest(copy));
         } else if !self.manifest_copies.contains(&number) {
             missing.insert(copy, Replaceable::Manifest(manifest));

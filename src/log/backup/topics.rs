@@ -254,7 +254,7 @@ impl Log {
             || self.since_run == run + 1 && self.succession.is_some_and(|kind| kind != Succession::Diverged)
     }
 
-    pub(super) fn move_end(&mut self, name: &SegmentName, bytes: u64) {
+    pub(crate) fn move_end(&mut self, name: &SegmentName, bytes: u64) {
         self.end = name.end;
         self.link = name.link;
         self.last_batch = Some(LastBatch {

@@ -20,7 +20,8 @@ use crate::log::segment::times::first_in;
 use crate::log::segment::{Segment, time_hint};
 use crate::log::source::local::uploads::CLOCK_SKEW;
 use crate::log::source::{TimeAnswer, TimeQuery};
-use crate::storage::files::memory;
+use crate::storage::files::horizon::Horizon;
+use crate::storage::files::{attached, memory};
 use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, Timestamp};
 
@@ -48,7 +49,8 @@ impl Partition {
             return Ok(known);
         }
         let segments = self.segments()?;
-        for group in segments[Self::floor(&segments, start)..].chunks(Crew::FOR_REQUESTS.threads) {
+        let first = Self::floor(&segments, start).max(self.older_in_backup(&segments, time));
+        for group in segments[first..].chunks(Crew::FOR_REQUESTS.threads) {
             let mut candidates = Vec::new();
             let may_have =
                 |segment: &Arc<Segment>| indexed_largest(segment).is_none_or(|largest| largest >= time);
@@ -63,6 +65,15 @@ impl Partition {
             }
         }
         Ok(Some(None))
+    }
+
+    /// Returns the number of first segments that end before `time`, if this is a backup. It gives each log the time of its newest record.
+    pub(crate) fn older_in_backup(&self, segments: &[Arc<Segment>], time: Timestamp) -> usize {
+        if !attached::is_in_backup(self.origin.path()) {
+            return 0;
+        }
+        let time = SystemTime::UNIX_EPOCH + Duration::from_millis(u64::try_from(time.0).unwrap_or(0));
+        segments.iter().take_while(|segment| segment.changed.is_some_and(|newest| newest < time)).count()
     }
 
     /// Returns the offset before which a tiered store got its segments long before `time`, if those are many. A record among them
@@ -177,6 +188,8 @@ fn last_entry_before(segment: &Segment, time: Timestamp) -> Option<StoredTimeEnt
 }
 
 fn first_in_segment(segment: &Segment, time: Timestamp, start: Offset) -> Result<TimeAnswer, LogError> {
+    // The record is nearly always in this segment, so a bucket needn't fetch the next ones.
+    let _horizon = Horizon::set(segment.path.clone(), || None);
     let mut scanner =
         segment.scan_near(indexed_floor(segment, time).map_or(start, |floor| floor.max(start)))?;
     let mut decoder = Decoder::default();

@@ -34,7 +34,7 @@ pub use {beside::base_of_name, file_state as seen};
 use std::io;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
@@ -69,7 +69,7 @@ impl SegmentUid {
     }
 }
 
-/// One segment of a listing. If it is cut or replaced, another `Segment` takes its place.
+/// One segment of a listing. If it is cut or replaced, another `Segment` takes its place. Most are never read, so large fields are boxed.
 #[derive(Debug)]
 pub struct Segment {
     /// Changes when the segment is replaced.
@@ -80,17 +80,17 @@ pub struct Segment {
     info: SegmentInfo,
     shared: Arc<SharedSource>,
     file_state: Mutex<LastFileState>,
-    last_read: Arc<LastBatchRead>,
+    last_read: OnceLock<Arc<LastBatchRead>>,
     min_offset: AtomicI64,
     next_segment_offset: AtomicI64,
     /// The offset after the last batch, for sources whose batches may cross the bounds of a listing.
     end_of_last_batch: AtomicI64,
-    end: Mutex<Option<SegmentEnd>>,
+    end: Mutex<Option<Box<SegmentEnd>>>,
     pinned: Mutex<Option<Weak<dyn OpenFile>>>,
     unchecked: Mutex<Option<Box<Unchecked>>>,
     /// Set when a check after the listing finds that the name is too high.
     was_found_renamed: AtomicBool,
-    facts: Facts,
+    facts: OnceLock<Box<Facts>>,
     /// Set when a truncation makes a sealed segment the last one again.
     was_reopened: AtomicBool,
     is_tiered: bool,
@@ -147,7 +147,7 @@ impl Segment {
             info,
             shared,
             file_state: Mutex::new(LastFileState::new(len)),
-            last_read: Arc::default(),
+            last_read: OnceLock::new(),
             min_offset: AtomicI64::new(min_offset.0),
             next_segment_offset: AtomicI64::new(next_segment_offset.0),
             end_of_last_batch: AtomicI64::new(i64::MIN),
@@ -155,7 +155,7 @@ impl Segment {
             pinned: Mutex::default(),
             unchecked: Mutex::default(),
             was_found_renamed: AtomicBool::new(false),
-            facts: Facts::default(),
+            facts: OnceLock::new(),
             was_reopened: AtomicBool::new(false),
         }
     }
@@ -212,7 +212,8 @@ impl Segment {
     /// Results that stay true because the segment is sealed. `None` for the last segment, and for one that was sealed a second time: results
     /// from before may be wrong then.
     pub fn facts(&self) -> Option<&Facts> {
-        (!self.is_active() && !self.was_reopened.load(Ordering::Acquire)).then_some(&self.facts)
+        (!self.is_active() && !self.was_reopened.load(Ordering::Acquire))
+            .then(|| &**self.facts.get_or_init(Box::default))
     }
 
     /// How much memory reading a batch may take.
@@ -336,7 +337,7 @@ impl Segment {
 
     /// Whether the file is unchanged, or has only grown.
     fn goes_on(&self, file: &LogFile, state: &FileState, file_state: &mut LastFileState) -> bool {
-        let last_read = || *self.last_read.lock();
+        let last_read = || *self.last_read.get()?.lock();
         let was_cut = file_state.was_cut();
         let goes_on = file_state.goes_on(file, state.len, state.changed, last_read);
         if !goes_on && !was_cut {
@@ -527,7 +528,8 @@ impl Segment {
         {
             start.expected = self.min_offset();
         }
-        let mut scanner = Scanner::new(file, len, start, self.limits()).noting(self.last_read.clone());
+        let mut scanner = Scanner::new(file, len, start, self.limits())
+            .noting(self.last_read.get_or_init(Arc::default).clone());
         scanner.may_overlap = self.is_tiered();
         scanner
     }
@@ -539,7 +541,7 @@ impl Segment {
         if !files::read_full(&file, &mut head, position.0).is_ok_and(|read| read == head.len()) {
             return;
         }
-        let mut known = self.last_read.lock();
+        let mut known = self.last_read.get_or_init(Arc::default).lock();
         if known.is_none_or(|known| known.end < end.0) {
             *known = Some(BatchHead { position: position.0, end: end.0, head });
         }
@@ -556,7 +558,7 @@ impl Segment {
     /// If the segment can't be opened or read.
     pub fn end(&self) -> Result<SegmentEnd, LogError> {
         let (file, len) = self.open()?;
-        let known = self.end.lock().clone();
+        let known = self.end.lock().as_deref().cloned();
         let known = known.filter(|end| end.at.position.0 <= len);
         let (start, mut last_timestamp) = match known {
             Some(end) if end.len == len && end.tail == Tail::Clean => return Ok(end),
@@ -574,7 +576,7 @@ impl Segment {
         let at = scanner.at();
         let next_offset = at.expected.max(self.base);
         let end = SegmentEnd { len, position: at.position, next_offset, tail, last_timestamp, at };
-        *self.end.lock() = Some(end.clone());
+        *self.end.lock() = Some(Box::new(end.clone()));
         Ok(end)
     }
 

@@ -45,8 +45,8 @@ impl Segment {
             start_offset: self.start_offset,
             next_segment_offset: self.next_segment_offset(),
             file_state: self.file_state.lock().clone(),
-            last_read: *self.last_read.lock(),
-            end: self.end.lock().clone().filter(|_| self.is_active()).map(Box::new),
+            last_read: self.last_read.get().and_then(|last_read| *last_read.lock()),
+            end: self.end.lock().clone().filter(|_| self.is_active()),
         })
     }
 }
@@ -63,8 +63,8 @@ impl IdleSegment {
             start_offset,
             next_segment_offset: AtomicI64::new(next_segment_offset.0),
             file_state: Mutex::new(file_state),
-            last_read: Arc::new(Mutex::new(last_read)),
-            end: Mutex::new(end.map(|end| *end)),
+            last_read: Arc::new(Mutex::new(last_read)).into(),
+            end: Mutex::new(end),
             ..Segment::new(info, min_offset, next_segment_offset, shared.clone())
         }
     }

@@ -58,12 +58,16 @@ struct Entry {
     last_modified: Option<String>,
 }
 
-/// Returns the query for the first page, or for the page that `token` names.
-pub(super) fn query(prefix: &str, depth: Depth, token: Option<&str>) -> String {
+/// Returns the query for the first page behind the key `after`, or for the page that `token` names.
+pub(super) fn query(prefix: &str, after: &str, depth: Depth, token: Option<&str>) -> String {
     // XML can't hold all the characters of keys.
     let mut parameters = vec![("list-type", "2"), ("encoding-type", "url"), ("prefix", prefix)];
     parameters.extend((depth == Depth::OneLevel).then_some(("delimiter", "/")));
-    parameters.extend(token.map(|token| ("continuation-token", token)));
+    match token {
+        Some(token) => parameters.push(("continuation-token", token)),
+        None if after.is_empty() => {}
+        None => parameters.push(("start-after", after)),
+    }
     aws::query(&parameters.into_iter().map(|(name, value)| (name, value.to_owned())).collect::<Vec<_>>())
 }
 

@@ -142,7 +142,7 @@ impl Bucket {
         depth: Depth,
         mut add: impl FnMut(ListedObject) -> io::Result<ControlFlow<()>>,
     ) -> io::Result<()> {
-        self.list_pages(prefix, depth, |(objects, _)| {
+        self.list_pages(prefix, "", depth, |(objects, _)| {
             for object in objects {
                 if add(object)?.is_break() {
                     return Ok(ControlFlow::Break(()));
@@ -152,13 +152,39 @@ impl Bucket {
         })
     }
 
+    /// Calls `add` for the objects below `prefix` whose keys lie behind `after`. Returns `Break` if it has not listed all of them.
+    ///
+    /// Some gateways ignore `start-after`, or list in another order. With those, `add` gets all objects even if it breaks.
+    pub(crate) fn list_after(
+        &self,
+        prefix: &str,
+        after: &str,
+        mut add: impl FnMut(ListedObject) -> ControlFlow<()>,
+    ) -> io::Result<ControlFlow<()>> {
+        let mut flow = ControlFlow::Continue(());
+        let mut is_in_order = true;
+        let mut last = after.to_owned();
+        self.list_pages(prefix, after, Depth::All, |(objects, _)| {
+            is_in_order &= [&last].into_iter().chain(objects.iter().map(|object| &object.key)).is_sorted();
+            objects.last().inspect(|object| last.clone_from(&object.key));
+            for object in objects.into_iter().filter(|object| object.key.as_str() > after) {
+                if add(object).is_break() && is_in_order {
+                    flow = ControlFlow::Break(());
+                    break;
+                }
+            }
+            Ok(flow)
+        })?;
+        Ok(flow)
+    }
+
     /// Returns the objects and the directories right below `prefix`.
     ///
     /// # Errors
     /// If a page can't be fetched.
     pub(crate) fn list_level(&self, prefix: &str) -> io::Result<listing::Level> {
         let mut level = listing::Level::default();
-        self.list_pages(prefix, Depth::OneLevel, |(objects, directories)| {
+        self.list_pages(prefix, "", Depth::OneLevel, |(objects, directories)| {
             level.0.extend(objects);
             level.1.extend(directories);
             Ok(ControlFlow::Continue(()))
@@ -169,12 +195,13 @@ impl Bucket {
     fn list_pages(
         &self,
         prefix: &str,
+        after: &str,
         depth: Depth,
         mut add: impl FnMut(listing::Level) -> io::Result<ControlFlow<()>>,
     ) -> io::Result<()> {
         let mut token = None;
         loop {
-            let target = format!("?{}", listing::query(prefix, depth, token.as_deref()));
+            let target = format!("?{}", listing::query(prefix, after, depth, token.as_deref()));
             let page = self.request(Request::new(Action::List, &target), |answer| Ok(document(answer)?))?;
             let (content, next) = listing::parse(&page)?;
             if add(content)?.is_break() {

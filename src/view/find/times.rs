@@ -172,7 +172,9 @@ impl Snapshot {
             return Ok(found.map(|(offset, _)| offset));
         }
         let start = self.start()?;
-        for segment in self.segments()?.iter().filter(|segment| segment.next_segment_offset() > start) {
+        let segments = self.segments()?;
+        let older = if self.scope.exact_periods { 0 } else { self.partition.older_in_backup(segments, time) };
+        for segment in segments[older..].iter().filter(|segment| segment.next_segment_offset() > start) {
             let is_older = |largest: Option<Timestamp>| largest.is_none_or(|largest| largest < time);
             if segment.known_largest().is_some_and(is_older) || self.is_older_by_index(segment, time) {
                 continue;

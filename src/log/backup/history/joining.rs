@@ -13,7 +13,7 @@ use crate::format::recut;
 use crate::log::LogError;
 use crate::log::backup::inventory::SavedSegment;
 use crate::log::backup::rebuilding::batches;
-use crate::log::backup::shown::{ShownLog, ShownSegment};
+use crate::log::backup::shown::{Part, ShownLog, ShownSegment};
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::{LastBatch, Log, Succession};
 use crate::log::notes::Loss;
@@ -33,7 +33,7 @@ pub(super) struct Joined {
 /// The history while its stretches are added.
 struct Joining<'a> {
     stretches: &'a Stretches<'a>,
-    shown: ShownLog,
+    segments: Vec<ShownSegment>,
     /// The offsets below `end` that have no segment yet, in order.
     holes: Vec<Loss>,
     /// `None` before the first stretch.
@@ -48,12 +48,14 @@ pub(super) fn join(stretches: &Stretches<'_>) -> Result<Joined, LogError> {
     };
     let start =
         stretches.all.iter().map(|stretch| stretch.log.start).min().unwrap_or_default().max(first.start);
-    let mut joining = Joining { stretches, shown: ShownLog::default(), holes: Vec::new(), end: None };
+    let mut joining = Joining { stretches, segments: Vec::new(), holes: Vec::new(), end: None };
     for (stretch, offsets) in &parts {
         joining.add(stretch, offsets)?;
     }
-    let Joining { mut shown, holes: mut losses, end, .. } = joining;
-    shown.outcomes = outcomes(stretches, &parts, &mut warnings)?;
+    let Joining { mut segments, holes: mut losses, end, .. } = joining;
+    // Those that fill a hole have come later.
+    segments.sort_by_key(|segment| segment.base);
+    let shown = ShownLog { segments: segments.into(), outcomes: outcomes(stretches, &parts, &mut warnings)? };
     // A scan has to know all places at which markers may be missing.
     if shown.outcomes.is_some() {
         warnings.extend(losses.extract_if(.., |hole| hole.cause == PURGED).map(|hole| hole.cause));
@@ -175,19 +177,14 @@ impl Joining<'_> {
         for segment in self.stretches.segments(stretch, offsets) {
             let own = segment.name.base..segment.name.end;
             let wanted = common(&own, offsets);
-            let file = stretch.id.file(segment);
-            if wanted == own && !self.stretches.lost.contains(&file.path) {
-                let shown = ShownSegment::Stored {
-                    file,
-                    positions: 0..segment.bytes,
-                    newest: segment.name.newest,
-                    copies: self.stretches.copies(stretch, segment),
-                };
-                self.shown.segments.insert(own.start, shown);
+            let lost = self.stretches.lost;
+            if wanted == own && (lost.is_empty() || !lost.contains(&stretch.id.file(segment).path)) {
+                let part = self.stretches.copies(stretch, segment).map(Part::Replaceable);
+                self.segments.push(ShownSegment::new(own.start, segment, part));
                 continue;
             }
-            match or_damage(store.get_checked(&file))? {
-                Ok(bytes) => self.add_part(stretch, segment, &bytes, &wanted),
+            match or_damage(store.get_checked(&stretch.id.file(segment)))? {
+                Ok(bytes) => self.add_part(segment, &bytes, &wanted),
                 Err(damage) => self.add_hole(wanted, &damage.to_string()),
             }
         }
@@ -195,7 +192,7 @@ impl Joining<'_> {
     }
 
     /// Adds those batches of a segment that have the `wanted` offsets.
-    fn add_part(&mut self, stretch: &Stretch, segment: &SavedSegment, bytes: &[u8], wanted: &Range<Offset>) {
+    fn add_part(&mut self, segment: &SavedSegment, bytes: &[u8], wanted: &Range<Offset>) {
         let mut whole_batches: Option<Range<u64>> = None;
         let mut base = wanted.start;
         for (positions, batch) in batches(bytes) {
@@ -207,7 +204,9 @@ impl Joining<'_> {
                 // Some services cut their batches anew for each fetch.
                 let mut shorter = Vec::new();
                 match recut::cut(&batch, &part, &Limits::default(), &mut shorter) {
-                    Some(()) => _ = self.shown.segments.insert(part.start, ShownSegment::Made(shorter)),
+                    Some(()) => {
+                        self.segments.push(ShownSegment::new(part.start, segment, Some(Part::Made(shorter))));
+                    }
                     None => self.add_hole(
                         part.clone(),
                         "two runs have other batches here, and these can't be divided",
@@ -218,8 +217,8 @@ impl Joining<'_> {
                 }
             }
         }
-        self.shown.segments.extend(
-            whole_batches.map(|positions| (base, ShownSegment::new(&stretch.id, segment, positions))),
+        self.segments.extend(
+            whole_batches.map(|positions| ShownSegment::new(base, segment, Some(Part::Positions(positions)))),
         );
     }
 }

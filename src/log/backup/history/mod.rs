@@ -1,50 +1,133 @@
 //! Joins all kept runs into one source, which has each record once and at its offset.
 //!
-//! Nothing is stored for it. It reads the documents of each run, and a segment only where two logs of a partition meet within it.
+//! It reads summaries or the documents of each run, and a segment only where two logs of a partition meet within it.
 //!
 //! | module | content |
 //! |---|---|
-//! | `stretches` | follows each partition through the runs |
+//! | `stretches`, `collected` | follows a partition through the runs; all topics of some runs |
+//! | `summaries` | stores groups of runs by topic |
+//! | `walk`, `gathering` | collects runs in their order; all kept runs |
 //! | `joining` | chooses the segment for each offset |
 //! | `outcomes` | the transactions that are open where two stretches meet |
 
+pub(crate) mod collected;
+mod gathering;
 mod joining;
 mod outcomes;
 mod stretches;
+pub(crate) mod summaries;
+pub(crate) mod walk;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::log::LogError;
 use crate::log::backup::manifest::Run;
+use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::Runs;
 use crate::log::backup::shown::ShownLogs;
 use crate::log::backup::store::or_damage;
-use crate::log::backup::topics::Topics;
+use crate::log::backup::topics::{Topic, Topics};
+use crate::log::wanted::{Chosen, WantedTopics};
 use crate::threads::side_by_side::Crew;
 use crate::units::TopicPartition;
+use crate::units::printable::counted;
+use collected::Collected;
+use gathering::Gathered;
 use joining::Joined;
-use stretches::{Collected, Stretches};
+use stretches::Stretches;
+use summaries::Summaries;
 
-/// Each thread may have one segment in memory.
+/// Each thread may have one segment in memory, or the topics of a run.
 const CREW: Crew = Crew::of(8);
 /// The most warnings about one topic.
 const MAX_WARNINGS: usize = 10;
 
 /// Returns the newest run that can be read, and the topics of all runs.
-pub(super) fn read(runs: &Runs) -> Result<(Run, Topics, ShownLogs), LogError> {
-    let (newest, mut topics, collected) = Collected::read(runs)?;
+pub(super) fn read(runs: &Runs, wanted: Option<&WantedTopics>) -> Result<(Run, Topics, ShownLogs), LogError> {
+    let mut readable =
+        runs.numbers().rev().map(|number| or_damage(with_topics(runs, number)).map(Result::ok));
+    let Some((newest, topics)) = readable.find_map(Result::transpose).transpose()? else {
+        return read_with(runs, Chosen::All, Summaries::default(), None);
+    };
+    let summaries = Summaries::for_reader(&runs.store, &newest.contents);
+    let chosen = Chosen::new(wanted, |name| {
+        topics.all().any(|(known, _)| known == name)
+            || summaries.0.iter().any(|summary| summary.topics.contains_key(name))
+    });
+    let has_summaries = !summaries.0.is_empty();
+    match or_damage(read_with(runs, chosen, summaries, Some((newest, topics))))? {
+        // The last state of a deleted topic may be in a run that has lost its documents since it was summarised.
+        Err(LogError::NotASource { path, .. }) if has_summaries && !path.ends_with(names::HISTORY) => {
+            read_with(runs, chosen, Summaries::default(), None)
+        }
+        read => read,
+    }
+}
+
+/// `known` is a run that the caller has read already.
+fn read_with(
+    runs: &Runs,
+    chosen: Chosen<'_>,
+    summaries: Summaries,
+    known: Option<(Run, Topics)>,
+) -> Result<(Run, Topics, ShownLogs), LogError> {
+    let Gathered { collected, last, faults } = gathering::gather(runs, chosen, summaries)?;
+    let fault =
+        faults.last().map(|cause| format!("the history lacks {}: {cause}", counted(faults.len(), "run")));
+    let last = last.ok_or_else(|| runs.store.fault(names::HISTORY, fault.clone().unwrap_or_default()))?;
+    let known = known.filter(|(run, _)| run.number == last);
+    let (newest, mut topics) = known.map_or_else(|| with_topics(runs, last), Ok)?;
+    add_last_states(runs, &collected, last, &mut topics)?;
     // Without this list, readers still report each lost file that they meet.
     let lost = newest.contents.lost.as_ref().map(|lost| runs.store.read(lost)).transpose();
     let lost: BTreeSet<String> = or_damage(lost)?.ok().flatten().unwrap_or_default();
-    let mut shown = ShownLogs { fault: collected.fault(), ..ShownLogs::default() };
+    let shown = join(runs, &collected, &lost, &mut topics)?;
+    Ok((newest, topics, ShownLogs { fault, ..shown }))
+}
+
+fn with_topics(runs: &Runs, number: RunNumber) -> Result<(Run, Topics), LogError> {
+    let run = runs.get(number)?;
+    let topics = runs.store.read(&run.contents.topics)?;
+    Ok((run, topics))
+}
+
+/// Makes current topics of those that the `newest` run lacks.
+fn add_last_states(
+    runs: &Runs,
+    collected: &Collected,
+    newest: RunNumber,
+    topics: &mut Topics,
+) -> Result<(), LogError> {
+    let mut by_run: BTreeMap<RunNumber, Vec<&String>> = BTreeMap::new();
+    for (name, history) in collected.topics.iter().filter(|(_, history)| history.last_run.number != newest) {
+        by_run.entry(history.last_run.number).or_default().push(name);
+    }
+    let read = |(number, names): &(RunNumber, Vec<&String>)| {
+        let (run, Topics { mut current, .. }) = with_topics(runs, *number)?;
+        current.retain(|name, _| names.contains(&name));
+        Ok((run.stamp(), current))
+    };
+    CREW.each(&Vec::from_iter(by_run), read, |read: Result<_, LogError>| {
+        let (run, states) = read?;
+        for (name, topic) in states {
+            topics.former.retain(|former| former.name != name || former.last_run != run);
+            topics.current.insert(name, Topic { taken_by: topic.taken_by.or(Some(run)), ..topic });
+        }
+        Ok(())
+    })
+}
+
+/// Replaces the logs of the collected topics by their histories.
+fn join(
+    runs: &Runs,
+    collected: &Collected,
+    lost: &BTreeSet<String>,
+    topics: &mut Topics,
+) -> Result<ShownLogs, LogError> {
+    let mut shown = ShownLogs::default();
     let mut partitions = Vec::new();
     for (name, history) in &collected.topics {
-        let mut topic = history.last.clone();
-        if history.last_run != newest.stamp() {
-            topic.taken_by.get_or_insert(history.last_run);
-            topics.former.retain(|former| former.name != *name || former.last_run != history.last_run);
-        }
-        topics.current.insert(name.clone(), topic);
+        let Some(topic) = topics.current.get(name) else { continue };
         let warning = |run| {
             format!(
                 "the records of an earlier topic of this name are only in its own runs, up to {}",
@@ -54,29 +137,26 @@ pub(super) fn read(runs: &Runs) -> Result<(Run, Topics, ShownLogs), LogError> {
         shown.warnings.insert(name.clone(), history.earlier_topics.iter().copied().map(warning).collect());
         for (partition, all) in &history.partitions {
             let name = TopicPartition { topic: name.clone(), partition: *partition };
-            partitions.push(Stretches {
-                runs,
-                name,
-                topic: &history.last,
-                all,
-                inventory: &collected.inventory,
-                lost: &lost,
-            });
+            partitions.push(Stretches { runs, name, topic, all, inventory: &collected.inventory, lost });
         }
     }
+    let mut logs = Vec::new();
     CREW.each(
         &partitions,
         |one| joining::join(one).map(|joined| (one.name.clone(), joined)),
         |joined| {
             let (name, Joined { log, shown: own, warnings }) = joined?;
             shown.warnings.entry(name.topic.clone()).or_default().extend(warnings);
-            topics.current.entry(name.topic.clone()).or_default().logs.insert(name.partition, log);
+            logs.push((name.clone(), log));
             shown.logs.insert(name, own);
             Ok::<(), LogError>(())
         },
     )?;
+    for (name, log) in logs {
+        topics.current.entry(name.topic).or_default().logs.insert(name.partition, log);
+    }
     shown.warnings.values_mut().for_each(shorten);
-    Ok((newest, topics, shown))
+    Ok(shown)
 }
 
 fn shorten(warnings: &mut Vec<String>) {

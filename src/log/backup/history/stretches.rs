@@ -1,47 +1,24 @@
-//! Follows each partition through the kept runs.
+//! Follows a partition through the kept runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::log::LogError;
+use serde::{Deserialize, Serialize};
+
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment};
 use crate::log::backup::manifest::Run;
-use crate::log::backup::names::{self, RunNumber};
+use crate::log::backup::names::RunNumber;
 use crate::log::backup::rebuilding::Copies;
 use crate::log::backup::runs::Runs;
-use crate::log::backup::store::or_damage;
-use crate::log::backup::topics::{Log, Stamp, Succession, Topic, Topics};
-use crate::threads::side_by_side::Crew;
-use crate::units::printable::counted;
-use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
+use crate::log::backup::topics::{Log, Stamp, Succession, Topic};
+use crate::units::{Offset, Timestamp, TopicPartition};
 
-/// Each result has the topics of a run.
-const CREW: Crew = Crew { threads: 32, waiting: 32 };
-/// A segment takes about a kilobyte of memory. So many full ones have 80 TB.
-const MAX_SEGMENTS: usize = 5_000_000;
 /// So many stretches on each side are searched for the copy of a segment. One further away has lost at least as much of it.
 const NEAR_STRETCHES: usize = 3;
 
-/// The topics and the segments of all runs.
-#[derive(Default)]
-pub(super) struct Collected {
-    pub(super) topics: BTreeMap<String, TopicHistory>,
-    pub(super) inventory: Inventory,
-    /// The damage of the runs that are left out.
-    faults: Vec<String>,
-}
-
-pub(super) struct TopicHistory {
-    /// The last state, without its logs.
-    pub(super) last: Topic,
-    pub(super) last_run: Stamp,
-    pub(super) partitions: BTreeMap<PartitionId, Vec<Stretch>>,
-    /// The last run of each earlier topic of this name.
-    pub(super) earlier_topics: Vec<RunNumber>,
-}
-
 /// The runs in which one log of a partition has grown without a gap.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stretch {
     pub(super) id: LogId,
     /// The last state, with the first start and all losses.
@@ -50,8 +27,12 @@ pub(super) struct Stretch {
     pub(super) last_run: Stamp,
     /// The time by which the first run had read the partition.
     first_read: Timestamp,
+    /// The epochs of the leader and of the last batch in the first run.
+    first_epochs: [Option<i32>; 2],
     /// The last run that has read the partition from its source.
     last_taken: Stamp,
+    /// The last run that has the log without a fault.
+    sound_run: Option<RunNumber>,
     /// The last run whose records the next one could not compare with the source, and their end.
     pub(super) unconfirmed: Option<(RunNumber, Offset)>,
 }
@@ -68,109 +49,37 @@ pub(super) struct Stretches<'a> {
     pub(super) lost: &'a BTreeSet<String>,
 }
 
-/// A run, and what it has changed.
-struct Change {
-    run: Run,
-    /// `None` if they are those of an earlier run.
-    topics: Option<Topics>,
-    segments: Inventory,
-}
-
-impl Collected {
-    /// Also returns the newest run that can be read, and its topics.
-    pub(super) fn read(runs: &Runs) -> Result<(Run, Topics, Self), LogError> {
-        let mut collected = Self::default();
-        let mut newest: Option<Run> = None;
-        let mut topics = Topics::default();
-        let add = |change: Result<Change, LogError>| {
-            let is_next =
-                |run: &Run| newest.as_ref().is_some_and(|previous| previous.number + 1 == run.number);
-            let change = change.and_then(|change| {
-                if is_next(&change.run) { Ok(change) } else { Change::whole(runs, change.run) }
-            });
-            match or_damage(change)? {
-                Ok(Change { run, topics: changed, segments }) => {
-                    topics = changed.unwrap_or_else(|| std::mem::take(&mut topics));
-                    topics.current.iter().for_each(|(name, topic)| collected.add_topic(name, topic, &run));
-                    collected.inventory.append(segments);
-                    newest = Some(run);
-                }
-                Err(damage) => collected.faults.push(damage.to_string()),
-            }
-            if collected.inventory.segment_count() > MAX_SEGMENTS {
-                return Err(runs.store.fault(
-                    names::HISTORY,
-                    format!("it has more than {MAX_SEGMENTS} segments, which is the limit"),
-                ));
-            }
-            Ok(())
-        };
-        CREW.each(&Vec::from_iter(runs.numbers()), |number| Change::read(runs, *number), add)?;
-        let newest =
-            newest.ok_or_else(|| runs.store.fault(names::HISTORY, collected.fault().unwrap_or_default()))?;
-        Ok((newest, topics, collected))
-    }
-
-    /// Names the runs that are left out.
-    pub(super) fn fault(&self) -> Option<String> {
-        Some(format!("the history lacks {}: {}", counted(self.faults.len(), "run"), self.faults.last()?))
-    }
-
-    fn add_topic(&mut self, name: &str, topic: &Topic, holder: &Run) {
-        let run = holder.stamp();
-        let history = self.topics.entry(name.to_owned()).or_insert_with(|| TopicHistory {
-            last: Topic::default(),
-            last_run: run,
-            partitions: BTreeMap::new(),
-            earlier_topics: Vec::new(),
-        });
-        if history.last.id.as_ref().zip(topic.id.as_ref()).is_some_and(|(old, new)| old != new) {
-            history.earlier_topics.push(history.last_run.number);
-            history.partitions.clear();
+/// Adds the stretches of later runs.
+pub(super) fn append(stretches: &mut Vec<Stretch>, later: Vec<Stretch>) {
+    let mut later = later.into_iter().peekable();
+    if let Some((last, next)) = stretches.last_mut().zip(later.peek()) {
+        if last.may_hide_truncation(next) {
+            last.unconfirmed = Some((last.last_run.number, last.log.end));
         }
-        history.last = Topic { logs: BTreeMap::new(), ..topic.clone() };
-        history.last_run = run;
-        for (partition, log) in &topic.logs {
-            let stretches = history.partitions.entry(*partition).or_default();
-            let taken = topic.taken_by.unwrap_or(run);
-            if let Some(last) = stretches.last_mut().filter(|last| last.may_hide_truncation(log)) {
-                last.unconfirmed = Some((last.last_run.number, last.log.end));
-            }
-            match stretches.last_mut().filter(|last| last.goes_on_with(log)) {
-                Some(last) => last.extend(log, run, taken),
-                None => {
-                    let id = LogId::new(name, *partition, log);
-                    stretches.push(Stretch {
-                        id,
-                        log: log.clone(),
-                        first_run: run,
-                        first_read: holder.end_time(),
-                        last_run: run,
-                        last_taken: taken,
-                        unconfirmed: None,
-                    });
-                }
-            }
+        if let Some(next) = later.next_if(|next| last.goes_on_with(&next.log)) {
+            last.extend(next);
         }
     }
-}
-
-impl Change {
-    fn read(runs: &Runs, number: RunNumber) -> Result<Self, LogError> {
-        let run = runs.get(number)?;
-        let own = Some(&run.contents.topics).filter(|topics| names::run_of(&topics.path) == Some(number));
-        let topics = own.map(|own| runs.store.read(own)).transpose()?;
-        Ok(Self { topics, segments: Inventory::added_by(&runs.store, &run)?, run })
-    }
-
-    /// Reads all of a run, since the one before it is not known.
-    fn whole(runs: &Runs, run: Run) -> Result<Self, LogError> {
-        let topics = Some(runs.store.read(&run.contents.topics)?);
-        Ok(Self { topics, segments: Inventory::of_run(&runs.store, &run.contents)?, run })
-    }
+    stretches.extend(later);
 }
 
 impl Stretch {
+    /// Returns the stretch of a single run.
+    pub(super) fn new(id: LogId, log: &Log, topic: &Topic, holder: &Run) -> Self {
+        let run = holder.stamp();
+        Self {
+            id,
+            log: log.clone(),
+            first_run: run,
+            last_run: run,
+            first_read: holder.end_time(),
+            first_epochs: epochs_of(log),
+            last_taken: topic.taken_by.unwrap_or(run),
+            sound_run: log.faults.is_empty().then_some(run.number),
+            unconfirmed: None,
+        }
+    }
+
     /// A writer forgets the open transactions of a log whose records have all expired, so that ends a stretch too.
     fn goes_on_with(&self, log: &Log) -> bool {
         let has_none_open = self.log.open_transactions.as_ref().is_none_or(Vec::is_empty);
@@ -179,24 +88,35 @@ impl Stretch {
     }
 
     /// Once retention has deleted all saved batches, only an unchanged leader epoch proves that none was cut before.
-    fn may_hide_truncation(&self, next: &Log) -> bool {
-        let Some(last) = self.log.last_batch else { return false };
-        let is_same = |old: Option<i32>, new| old.is_some() && old == new;
-        next.start >= self.log.end
-            && !is_same(self.log.leader_epoch, next.leader_epoch)
-            && !is_same(last.leader_epoch, next.last_batch.and_then(|batch| batch.leader_epoch))
+    fn may_hide_truncation(&self, next: &Self) -> bool {
+        let mut epochs = epochs_of(&self.log).into_iter().zip(next.first_epochs);
+        self.log.last_batch.is_some()
+            && next.log.start >= self.log.end
+            && !epochs.any(|(old, new)| old.is_some() && old == new)
     }
 
-    fn extend(&mut self, log: &Log, run: Stamp, taken: Stamp) {
+    fn extend(&mut self, mut later: Self) {
         let Log { start, succession, purged_below, .. } = self.log;
         let mut losses = std::mem::take(&mut self.log.losses);
-        losses.retain(|loss| !log.losses.contains(loss));
-        losses.extend_from_slice(&log.losses);
-        self.log = Log { start, succession, purged_below, losses, ..log.clone() };
-        self.last_run = run;
-        if log.faults.is_empty() {
-            self.last_taken = taken;
+        losses.retain(|loss| !later.log.losses.contains(loss));
+        losses.append(&mut later.log.losses);
+        self.log = Log { start, succession, purged_below, losses, ..later.log };
+        self.last_run = later.last_run;
+        self.unconfirmed = later.unconfirmed.or(self.unconfirmed);
+        if later.sound_run.is_some() {
+            self.sound_run = later.sound_run;
+            self.last_taken = later.last_taken;
         }
+    }
+
+    /// Drops what the runs before one of its runs have added. `first` is the stretch of that run alone.
+    pub(super) fn begin_with(&mut self, first: &Self) {
+        let run = first.first_run.number;
+        let mut later = std::mem::replace(self, first.clone());
+        later.log.losses.retain(|loss| loss.offsets.end > first.log.start);
+        later.sound_run.take_if(|sound| *sound < run);
+        later.unconfirmed.take_if(|(earlier, _)| *earlier < run);
+        self.extend(later);
     }
 
     /// Returns the writer's word on how this stretch goes on from the one before it. Runs between them may be missing.
@@ -216,7 +136,7 @@ impl Stretch {
 
 impl<'a> Stretches<'a> {
     /// Returns the runs that have offsets of a segment in other files.
-    pub(super) fn copies(&self, stretch: &Stretch, segment: &SavedSegment) -> Option<Box<Copies>> {
+    pub(super) fn copies(&self, stretch: &Stretch, segment: &SavedSegment) -> Option<Copies> {
         let offsets = segment.name.base..segment.name.end;
         let index = self.all.partition_point(|other| other.first_run.number < stretch.first_run.number);
         let later = self.all[index + 1..].iter().take(NEAR_STRETCHES).map(|other| (other.first_run, other));
@@ -230,7 +150,7 @@ impl<'a> Stretches<'a> {
         if stretch.first_run.number < segment.run && segment.name.linked(0, segment.bytes) == segment.name {
             logs.push((segment.run - 1, stretch.id.clone()));
         }
-        (!logs.is_empty()).then(|| Box::new(Copies { offsets, logs }))
+        (!logs.is_empty()).then_some(Copies { offsets, logs })
     }
 
     /// Returns the segments of a stretch that have some of these offsets.
@@ -241,4 +161,8 @@ impl<'a> Stretches<'a> {
         let rest = &all[all.partition_point(|segment| segment.name.end <= start)..];
         &rest[..rest.partition_point(|segment| segment.name.base < end)]
     }
+}
+
+fn epochs_of(log: &Log) -> [Option<i32>; 2] {
+    [log.leader_epoch, log.last_batch.and_then(|batch| batch.leader_epoch)]
 }

@@ -34,6 +34,13 @@ pub(crate) trait Content: ReadAt + Debug + Send + Sync {
     fn stored(&self, path: &Path) -> io::Result<Option<StoredFile>>;
 }
 
+/// The files of a directory that are too many to keep an entry for each.
+pub(crate) trait Computed: Debug + Send + Sync {
+    fn names(&self) -> Vec<OsString>;
+
+    fn file(self: Arc<Self>, name: &OsStr) -> Option<File>;
+}
+
 /// The members of an archive.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
@@ -56,6 +63,8 @@ pub(crate) struct Fault {
 #[derive(Debug, Default)]
 struct Folder {
     members: BTreeMap<OsString, Member>,
+    /// A member wins over a computed file of the same name.
+    computed: Option<Arc<dyn Computed>>,
     /// A hash of the members.
     version: u64,
     newest: Option<SystemTime>,
@@ -126,6 +135,15 @@ impl Tree {
         }
     }
 
+    /// Adds a directory with computed files. `newest` is the latest of their times.
+    pub(crate) fn add_computed(&mut self, name: &Path, files: Arc<dyn Computed>, newest: SystemTime) {
+        self.add_unlimited(name, Member::Folder);
+        if let Some(folder) = self.folders.get_mut(name) {
+            folder.computed = Some(files);
+            folder.newest = folder.newest.max(Some(newest));
+        }
+    }
+
     /// A directory wins over a file of the same name. Tools that mount buckets mark directories with empty objects.
     fn put(&mut self, parent: &Path, name: &OsStr, member: Member) {
         if let Member::Folder = member {
@@ -155,15 +173,22 @@ impl Tree {
     }
 
     /// Returns the member with a name as the archive spells it.
-    pub(crate) fn find(&self, name: &Path) -> Option<&Member> {
+    pub(crate) fn find(&self, name: &Path) -> Option<Member> {
         self.member(&inside(name)?).ok()
     }
 
-    fn member(&self, path: &Path) -> io::Result<&Member> {
-        if self.folders.contains_key(path) {
-            return Ok(&Member::Folder);
-        }
-        let find = || self.folders.get(path.parent()?)?.members.get(path.file_name()?);
+    fn member(&self, path: &Path) -> io::Result<Member> {
+        let find = || {
+            let Some((parent, name)) = path.parent().zip(path.file_name()) else {
+                return self.folders.get(path).map(|_| Member::Folder);
+            };
+            let folder = self.folders.get(parent)?;
+            folder
+                .members
+                .get(name)
+                .cloned()
+                .or_else(|| folder.computed.clone()?.file(name).map(Member::File))
+        };
         Ok(find().ok_or(Errno::NOENT)?)
     }
 
@@ -171,30 +196,33 @@ impl Tree {
         let epoch = SystemTime::UNIX_EPOCH;
         let mut stat = Stat {
             file_type: FileType::Directory,
-            id: FileId { dev: self.device, ino: hash(path.components().collect::<Vec<_>>()), born: None },
+            id: FileId { dev: self.device, ino: 0, born: None },
             state: FileState { len: 0, changed: epoch, modified: epoch },
             blocks: 0,
             owner_and_mode: None,
         };
-        match (self.member(path)?, self.folders.get(path)) {
-            // Listings are renewed when this time differs, and trusted if it is old. So the version becomes a time before 1973.
-            (_, Some(folder)) => {
-                stat.state.changed += Duration::from_nanos(folder.version >> 8);
-                stat.state.modified = folder.newest.unwrap_or(epoch);
-            }
-            (Member::File(file), _) => {
+        match self.member(path)? {
+            Member::File(file) => {
                 stat.state = FileState { len: file.len, changed: file.modified, modified: file.modified };
                 (stat.file_type, stat.id.ino) = (FileType::RegularFile, file.number);
                 stat.blocks = file.stored_len.div_ceil(512);
             }
-            (member, _) => stat.file_type = member.file_type(),
+            member => {
+                stat.file_type = member.file_type();
+                stat.id.ino = hash(path.components().collect::<Vec<_>>());
+                // Listings are renewed when this time differs, and trusted if it is old. So the version becomes a time before 1973.
+                if let Some(folder) = self.folders.get(path) {
+                    stat.state.changed += Duration::from_nanos(folder.version >> 8);
+                    stat.state.modified = folder.newest.unwrap_or(epoch);
+                }
+            }
         }
         Ok(stat)
     }
 
     pub(super) fn open(&self, path: &Path) -> io::Result<(Arc<dyn Content>, Stat)> {
         match self.member(path)? {
-            Member::File(file) => Ok((file.content.clone(), self.stat(path)?)),
+            Member::File(file) => Ok((file.content, self.stat(path)?)),
             _ => Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file")),
         }
     }
@@ -202,8 +230,11 @@ impl Tree {
     /// Returns the names in a directory.
     pub(super) fn list(&self, path: &Path) -> io::Result<Vec<(PathBuf, FileType)>> {
         self.member(path)?;
-        let members = &self.folders.get(path).ok_or(Errno::NOTDIR)?.members;
-        Ok(members.iter().map(|(name, member)| (name.into(), member.file_type())).collect())
+        let Folder { members, computed, .. } = self.folders.get(path).ok_or(Errno::NOTDIR)?;
+        let computed =
+            computed.iter().flat_map(|files| files.names()).filter(|name| !members.contains_key(name));
+        let members = members.iter().map(|(name, member)| (name.into(), member.file_type()));
+        Ok(computed.map(|name| (name.into(), FileType::RegularFile)).chain(members).collect())
     }
 }
 
