@@ -71,6 +71,12 @@ fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
     for text in [format!("{spoil}; {scan}"), format!("rm -r cache; {scan} -o unpack_limit=1MiB")] {
         assert!(script(Some(&store), directory.path(), &text).succeed() == values(0..RECORDS), "{text}");
     }
+    store.front.take_requests();
+    script(Some(&store), directory.path(), &format!("rm -rf cache; {scan} -o unpack_limit=6MiB")).succeed();
+    assert!(
+        total(&store.front.take_requests()) < RECORDS * 1150,
+        "a small cache evicts ranges before their use"
+    );
 }
 
 #[test]

@@ -111,6 +111,11 @@ impl Remote {
         cache.set_source(&format!("{id:016x}"), bucket.name());
         Self { id, bucket, cache, on_replaced: OnceLock::new() }
     }
+
+    /// Returns the bytes that one scan may fetch ahead. More would be evicted before they are read.
+    fn most_ahead(&self) -> u64 {
+        MOST_AHEAD.min(self.cache.capacity() / CACHE_SHARE)
+    }
 }
 
 impl fmt::Debug for Remote {
@@ -193,6 +198,7 @@ impl Object {
     /// Queues the parts from `position` on, for `bytes` bytes. `behind` bytes were read before that position.
     fn fetch_ahead(self: &Arc<Self>, mut position: u64, mut bytes: u64, mut behind: u64) {
         let mut object = self.clone();
+        let largest_part = self.remote.most_ahead().clamp(LOG_GRAIN, LARGEST_PART);
         while bytes > 0 && !object.is_beyond_horizon(position) {
             if position >= object.span.end {
                 let Some(next) = object.next.lock().upgrade() else { return };
@@ -202,7 +208,7 @@ impl Object {
             }
             // A part may reach beyond the window. Otherwise each read would add a tiny one.
             let part =
-                object.state().part_at(position, behind.clamp(LOG_GRAIN, LARGEST_PART), 1, &object.span);
+                object.state().part_at(position, behind.clamp(LOG_GRAIN, largest_part), 1, &object.span);
             // Small segments count as larger, which limits the number of requests.
             let counted =
                 (part.range.end - position).max(if part.range.start == position { LOG_GRAIN } else { 0 });
@@ -290,7 +296,7 @@ impl Object {
             _ => 2 * behind.saturating_sub(2 * MIB),
         };
         if let Some(this) = self.this.upgrade().filter(|_| window > 0) {
-            let window = window.min(MOST_AHEAD).min(self.remote.cache.capacity() / CACHE_SHARE);
+            let window = window.min(self.remote.most_ahead());
             this.fetch_ahead(part.range.end, window, behind + (part.range.end - position));
         }
         part
