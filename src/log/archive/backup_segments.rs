@@ -3,6 +3,7 @@
 //! A history has millions of them, and most commands read few. So a file is computed from its name when it is looked up.
 
 use std::ffi::{OsStr, OsString};
+use std::fmt::Write as _;
 use std::io::{self, ErrorKind, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -29,6 +30,7 @@ use crate::units::{Timestamp, TopicPartition};
 
 /// A segment is compared with its checksum in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
+const NAME_BYTES: usize = "00000000000000000000.timeindex".len();
 
 /// The logs and the time indexes of a partition. The time of each log is no earlier than any of its timestamps.
 #[derive(Debug)]
@@ -154,14 +156,14 @@ impl Computed for SegmentFiles {
         let mut names = Vec::new();
         for segment in self.segments.iter() {
             let types = [Some(FileType::Log), time_index(segment).map(|_| FileType::TimeIndex)];
-            names.extend(
-                types
-                    .into_iter()
-                    .flatten()
-                    .map(|one| SegmentFile::live(segment.base, one).to_string().into()),
-            );
+            names.extend(types.into_iter().flatten().map(|one| name_of(segment, one)));
         }
         names
+    }
+
+    fn opened_names(&self) -> Vec<OsString> {
+        let opened = self.segments.iter().zip(&self.slots).filter(|(_, slot)| slot.opened.get().is_some());
+        opened.map(|(segment, _)| name_of(segment, FileType::Log)).collect()
     }
 
     fn file(self: Arc<Self>, name: &OsStr) -> Option<File> {
@@ -176,6 +178,13 @@ impl Computed for SegmentFiles {
             _ => None,
         }
     }
+}
+
+fn name_of(segment: &ShownSegment, file_type: FileType) -> OsString {
+    // A name that grows while it is written would take a tenth of the time in which a history opens.
+    let mut name = String::with_capacity(NAME_BYTES);
+    let _ = write!(name, "{}", SegmentFile::live(segment.base, file_type));
+    name.into()
 }
 
 /// Returns the part of the stored file that is shown.

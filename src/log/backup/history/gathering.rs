@@ -11,7 +11,7 @@ use crate::log::backup::runs::Runs;
 use crate::log::backup::store::or_damage;
 use crate::log::wanted::Chosen;
 
-/// A segment takes about 400 bytes of memory until it is read. So many full ones have 335 TB.
+/// A segment takes about 400 bytes of memory until its partition is listed. So many full ones have 335 TB.
 const MAX_SEGMENTS: usize = 20_000_000;
 
 pub(super) struct Gathered {

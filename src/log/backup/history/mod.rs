@@ -28,6 +28,7 @@ use crate::log::backup::shown::ShownLogs;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::{Topic, Topics};
 use crate::log::wanted::{Chosen, WantedTopics};
+use crate::storage::files::sys::return_free_memory;
 use crate::threads::side_by_side::Crew;
 use crate::units::TopicPartition;
 use crate::units::printable::counted;
@@ -82,6 +83,8 @@ fn read_with(
     let lost = newest.contents.lost.as_ref().map(|lost| runs.store.read(lost)).transpose();
     let lost: BTreeSet<String> = or_damage(lost)?.ok().flatten().unwrap_or_default();
     let shown = join(runs, &collected, &lost, &mut topics)?;
+    drop(collected);
+    return_free_memory();
     Ok((newest, topics, ShownLogs { fault, ..shown }))
 }
 

@@ -177,6 +177,10 @@ pub(super) fn notes(origin: &Origin, pool: &FilePool, take: TakeSuperseded<'_>) 
             return id.and_then(|id| damaged(path, id)).into_iter().chain(fault_in_archive(path)).collect();
         }
     };
+    // A backup has only plain segments, and too many to look at each.
+    if let Some(names) = attached::locate(directory).and_then(|place| place.opened_names()) {
+        return names.iter().filter_map(|name| fault_in_archive(&directory.join(name))).collect();
+    }
     let (mut archived, mut plain, mut notes) = (Archived::default(), Vec::new(), Vec::new());
     for entry in files::read_dir(directory).into_iter().flatten().flatten() {
         archived.note(&entry.path());

@@ -11,6 +11,7 @@
 pub(crate) mod stored;
 pub(crate) mod tree;
 
+use std::ffi::OsString;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -124,6 +125,11 @@ impl Place<'_> {
     /// See [`Content::stored`].
     pub(crate) fn stored(&self) -> io::Result<Option<StoredFile>> {
         self.open()?.0.stored(&self.real())
+    }
+
+    /// See [`tree::Computed::opened_names`].
+    pub(crate) fn opened_names(&self) -> Option<Vec<OsString>> {
+        (self.archive.tree)().opened_names(self.name)
     }
 
     /// Tells why the file is incomplete, or why its last read has failed.

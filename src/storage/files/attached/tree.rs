@@ -38,6 +38,9 @@ pub(crate) trait Content: ReadAt + Debug + Send + Sync {
 pub(crate) trait Computed: Debug + Send + Sync {
     fn names(&self) -> Vec<OsString>;
 
+    /// Returns the names of the files that were opened. No other file of the directory has a fault.
+    fn opened_names(&self) -> Vec<OsString>;
+
     fn file(self: Arc<Self>, name: &OsStr) -> Option<File>;
 }
 
@@ -175,6 +178,11 @@ impl Tree {
     /// Returns the member with a name as the archive spells it.
     pub(crate) fn find(&self, name: &Path) -> Option<Member> {
         self.member(&inside(name)?).ok()
+    }
+
+    /// `None` if `directory` has no computed files.
+    pub(super) fn opened_names(&self, directory: &Path) -> Option<Vec<OsString>> {
+        Some(self.folders.get(directory)?.computed.as_ref()?.opened_names())
     }
 
     fn member(&self, path: &Path) -> io::Result<Member> {
