@@ -151,9 +151,8 @@ def measure_history(one: Round) -> None:
             one.run(f"rclone copy --transfers 8 --no-check-dest --s3-no-head b {shlex.quote(remote(NEAR, prefix))}")
             places["bucket at 40 ms"] = f"{one.endpoint()} s3://{prefix}"
         for kind, place in places.items():
-            for job, words in (("first record", f"cat -o cache=off {place}/history t/0/by-offset/0"), ("prune", f"backup --prune --keep 1s {place}")):
-                cost = one.run(f"{PROGRAM} {words}")
-                print(f"history   {runs:4} runs  {kind:15}  {job:12} {cost.seconds:5.2f} s  {cost.peak_mb} MB", flush=True)
+            cost = one.run(f"{PROGRAM} backup --prune --keep 1s {place}")
+            print(f"history   {runs:4} runs  {kind:15}  prune {cost.seconds:5.2f} s  {cost.peak_mb} MB", flush=True)
 
 
 def measure_many_topics(one: Round) -> None:
