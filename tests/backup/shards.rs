@@ -39,7 +39,7 @@ fn check(seed: u64) {
             session.run(&format!("{BACKUP} --shard {}/3 # seed {seed}", numbers.below(3)));
         }
         let lost = numbers.below(30) + 1;
-        session.run(&format!("test ! -e b/runs/*{run}.json; find b -path '*{run}/*' -type f | sort | sed -n {lost}p | xargs -r rm"));
+        session.run(&format!("test ! -e b/runs/*{run}.json; find b -path 'b/data/{run:08}/*' -type f | sort | sed -n {lost}p | xargs -r rm"));
         change_some(&mut numbers);
         let (status, _, said) = session.command(BACKUP).outcome();
         assert!(status == 0 || said.contains("before they were saved"), "seed {seed}: {said}");
