@@ -44,8 +44,6 @@ struct Year {
     followed: BTreeSet<String>,
     /// For each value, the number of good runs when the cluster last stored it.
     last_seen: BTreeMap<Vec<u8>, usize>,
-    /// The newest run that was said to stay beyond `--keep`, and the number of good runs when that was last said.
-    spared: (u64, usize),
 }
 
 impl Year {
@@ -80,9 +78,9 @@ impl Year {
         (status, said)
     }
 
-    /// Removes any file. Returns its path if a kept run has needed it.
+    /// Removes any file but a summary, whose loss `summaries.rs` tests. Returns its path if a kept run has needed it.
     fn lose_a_file(&mut self) -> Option<String> {
-        let files = self.session.run("cd b; find * -type f | sort");
+        let files = self.session.run("cd b; find * -type f ! -name 'summar*' | sort");
         let file = files.lines().nth(self.numbers.below(files.lines().count())).unwrap();
         let problems = self.session.run(&format!("rm b/{file}; topicfs verify b || test $? = 1"));
         problems.contains(file).then(|| file.to_owned())
@@ -131,9 +129,6 @@ impl Year {
         );
         assert!(lost.as_ref().is_none_or(|file| said.contains(file)));
         self.good_runs += usize::from(status == 0 && mishap != 3);
-        if let Some(line) = said.lines().find(|line| line.contains("these old runs stay")) {
-            self.spared = (line.rsplit([' ', '-']).next().unwrap().parse().unwrap(), self.good_runs);
-        }
         self.check_runs(lost.is_some() || self.day.is_multiple_of(KEEP_DAYS));
         self.check_space();
         if lost.is_some() || !forget.is_empty() {
@@ -250,21 +245,12 @@ impl Year {
         self.last_seen.extend(values.into_iter().map(|value| (value, self.good_runs)));
         let files = self.session.run("find b -type f");
         assert!(files.lines().count() < batches + 25 * RUNS_UNTIL_GONE, "{files}");
-        let files =
-            Vec::from_iter(files.lines().map(|file| (file, std::fs::read(self.session.path(file)).unwrap())));
-        // The removal of a spared run begins only when it is no longer spared.
-        let is_spared = |file: &&str| {
-            let run: u64 = file.split('/').nth(2).unwrap().parse().unwrap();
-            run <= self.spared.0 && self.good_runs <= self.spared.1 + KEEP_DAYS + 1
-        };
+        let bytes: Vec<u8> =
+            files.lines().flat_map(|file| std::fs::read(self.session.path(file)).unwrap()).collect();
         self.last_seen.retain(|value, seen| {
-            if *seen + RUNS_UNTIL_GONE >= self.good_runs {
-                return true;
-            }
-            let holders = files.iter().filter(|(_, bytes)| memchr::memmem::find(bytes, value).is_some());
-            let holders = Vec::from_iter(holders.map(|(file, _)| *file));
-            assert!(holders.iter().all(is_spared), "an erased value stays in {holders:?}");
-            !holders.is_empty()
+            let is_due = *seen + RUNS_UNTIL_GONE < self.good_runs;
+            assert!(!is_due || memchr::memmem::find(&bytes, value).is_none(), "an erased value stays");
+            !is_due
         });
     }
 }
@@ -303,7 +289,6 @@ fn complete_runs_have_all_records_losses_are_reported_and_space_stays_bounded() 
         truncations: Vec::new(),
         followed: BTreeSet::new(),
         last_seen: BTreeMap::new(),
-        spared: (0, 0),
     };
     (0..scaled(245)).for_each(|_| year.live_a_day());
     // Now the user may read the configuration, by which each deletion is an accident.
