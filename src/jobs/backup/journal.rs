@@ -25,7 +25,7 @@ pub(super) type Entries = HashMap<String, Vec<Entry>>;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) segment: SavedSegment,
-    /// Those of the log behind this segment.
+    /// The transactions that are open at the end of this segment.
     pub(super) open_transactions: Option<Vec<(ProducerId, Offset)>>,
     /// When the log's first record was read, and the origin of its records. `None` if the log has records of earlier runs.
     pub(super) begun: Option<(Timestamp, u64)>,

@@ -37,7 +37,7 @@ struct Partition {
 /// The effect of a segment on the transactions of its log.
 #[derive(Debug)]
 enum Transactions {
-    /// From the journal: those that are open behind it.
+    /// From the journal: the transactions that are open at the end of the segment.
     Open(Option<Vec<(ProducerId, Offset)>>),
     /// `None` if the segment can't be read, or was not read yet.
     Events(Option<Box<TxnEvents>>),

@@ -71,7 +71,7 @@ impl Restore<'_> {
         Ok(scans)
     }
 
-    /// Returns a result for each part. That of a described one is empty.
+    /// Returns a scan and the gaps for each part. Both are empty for a `Part::Described`, which is not read.
     fn read_parts(&self, parts: &[(&Lane, Part)], rules: &[Rules]) -> anyhow::Result<Vec<(Scan, Vec<Gap>)>> {
         let piece = |(index, (lane, part)): (usize, &(&Lane, Part))| {
             let Part::Unknown(offsets) = part else { return None };

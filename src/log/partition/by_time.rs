@@ -67,7 +67,7 @@ impl Partition {
         Ok(Some(None))
     }
 
-    /// Returns the number of first segments that end before `time`, if this is a backup. It gives each log the time of its newest record.
+    /// Counts the leading segments of a backup whose records are all before `time`. Each file there has the time of its newest record.
     pub(crate) fn older_in_backup(&self, segments: &[Arc<Segment>], time: Timestamp) -> usize {
         if !attached::is_in_backup(self.origin.path()) {
             return 0;

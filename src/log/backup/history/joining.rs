@@ -53,7 +53,7 @@ pub(super) fn join(stretches: &Stretches<'_>) -> Result<Joined, LogError> {
         joining.add(stretch, offsets)?;
     }
     let Joining { mut segments, holes: mut losses, end, .. } = joining;
-    // Those that fill a hole have come later.
+    // A segment that fills a hole was added after segments with higher offsets.
     segments.sort_by_key(|segment| segment.base);
     let shown = ShownLog { segments: segments.into(), outcomes: outcomes(stretches, &parts, &mut warnings)? };
     // A scan has to know all places at which markers may be missing.
