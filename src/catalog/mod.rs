@@ -171,7 +171,7 @@ impl Catalog {
         if !archives.backups.is_empty() && parts.len() > 1 {
             return Err(not_a_source(
                 Path::new(spec),
-                "a backup can't be one of several sources; name it alone",
+                "a backup can't be one of several sources; pass it as the only SOURCE",
             ));
         }
         let paths = paths_of(&parts)?;
@@ -466,7 +466,7 @@ impl Catalog {
         for (directory, other) in ids.filter(|(_, other)| *other != cluster) {
             let first = first.join(names::META_PROPERTIES);
             let cause = format!(
-                "cluster.id is {other}, that of {} is {cluster}: two clusters' data",
+                "cluster.id is {other}, but {} has {cluster}: the directories belong to different clusters",
                 first.display()
             );
             let path = directory.join(names::META_PROPERTIES);

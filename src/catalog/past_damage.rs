@@ -76,7 +76,7 @@ fn fault(fetched: &Fetched, limits: Limits) -> Option<String> {
     };
     let last = batch.header.last_offset;
     if last >= fetched.high_watermark {
-        return Some(format!("offset {last} lies behind the end"));
+        return Some(format!("the batch ends at offset {last}, which is not below the high watermark"));
     }
     let mut decoder = Decoder::default();
     let read = batch.records(&mut decoder, &limits).and_then(|mut all| all.try_for_each(|one| one.map(drop)));

@@ -72,7 +72,9 @@ impl Cluster {
                     let _ = sender.send((address, answer));
                 };
                 let spawned = std::thread::Builder::new().name("any-broker".into()).spawn(ask);
-                spawned.map_err(|error| ClientError::new(ErrorKind::Other, format!("no thread: {error}")))?;
+                spawned.map_err(|error| {
+                    ClientError::new(ErrorKind::Other, format!("can't start a thread: {error}"))
+                })?;
                 under_way += 1;
             } else if under_way == 0 || Instant::now() > limit.end() + HEAD_START {
                 return Err(failure);

@@ -122,7 +122,8 @@ impl Cluster {
     /// connections, so a wrong address is reported at once.
     pub fn metadata(&self) -> Result<Arc<Metadata>, ClientError> {
         let oldest = Instant::now().checked_sub(LISTING_AGE);
-        Ok(self.metadata_since(oldest, &self.limit())?.metadata)
+        let cached = self.metadata_since(oldest, &self.limit());
+        Ok(cached.map_err(|error| self.advise_on_timeout(error))?.metadata)
     }
 
     /// Returns the newest metadata that the client has, without a request. It is empty before the first answer.
@@ -210,9 +211,14 @@ impl Cluster {
             };
             oldest = Some(Instant::now());
             if !pauses.sleep_before(limit.end(), &error) {
-                return Err(error);
+                return Err(self.advise_on_timeout(error));
             }
         }
+    }
+
+    /// Names the option that raises the time limit, unless the caller has set its own limit.
+    fn advise_on_timeout(&self, error: ClientError) -> ClientError {
+        if self.timeout == self.settings().timeout { error.with_timeout_advice(self.timeout) } else { error }
     }
 
     /// Like [`Self::repeat`], for a caller that chooses its brokers by [`Self::broker_of`].

@@ -315,14 +315,21 @@ impl Connection {
     }
 
     fn version_of<R: Api>(&self, request: &R) -> Result<i16, ClientError> {
-        let unknown = || ClientError::new(ErrorKind::Unsupported, "the broker doesn't know this request");
+        // Every broker supports `Metadata`.
+        let cause = match R::KEY {
+            MetadataRequest::KEY => "this looks like a KRaft controller; use a broker's listener",
+            _ => "the broker doesn't support this request",
+        };
+        let unknown = || ClientError::new(ErrorKind::Unsupported, cause);
         let (oldest, newest) = self.versions.get(&R::KEY).copied().ok_or_else(unknown)?;
         let (first, last) = request.versions().into_inner();
         let version = newest.min(last);
         if version >= oldest.max(first) {
             return Ok(version);
         }
-        let reason = format!("needs version {first} to {last}, the broker has {oldest} to {newest}");
+        let reason = format!(
+            "topicfs needs API version {first} to {last}, but the broker supports {oldest} to {newest}"
+        );
         Err(ClientError::new(ErrorKind::Unsupported, reason))
     }
 

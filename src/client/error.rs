@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::io;
+use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
 
-use crate::net::retry::Failure;
+use crate::net::retry::{self, Failure};
 use crate::net::tls;
 
 /// The error code of an answer, displayed by Kafka's name: `OFFSET_OUT_OF_RANGE`.
@@ -218,6 +219,12 @@ impl ClientError {
     /// Adds a sentence that says what may help.
     pub(crate) fn with_advice(mut self, advice: &str) -> Self {
         self.reason = format!("{}. {advice}", self.reason).into();
+        self
+    }
+
+    /// See [`retry::with_timeout_advice`].
+    pub(super) fn with_timeout_advice(mut self, timeout: Duration) -> Self {
+        self.reason = retry::with_timeout_advice(&self.reason, timeout).into();
         self
     }
 

@@ -109,7 +109,7 @@ impl Cluster {
             }
         }
         // The broker sends an empty answer to a client that exceeds its quota.
-        Err(ClientError::new(ErrorKind::TimedOut, "the answer has no partition"))
+        Err(ClientError::new(ErrorKind::TimedOut, "the broker's answer lacks the partition"))
     }
 
     /// Returns the broker that sends a partition's records: a near replica, if the leader has named one.

@@ -107,7 +107,7 @@ impl Frames {
         let len = (&start[..]).get_u32();
         let len = usize::try_from(len).ok().filter(|len| *len <= MAX_FRAME).ok_or_else(|| {
             let reason =
-                format!("this is no Kafka broker, or its answer has {len} bytes ({MAX_FRAME} at most)");
+                format!("this is not a Kafka broker, or its answer is too large ({len} bytes; the limit is {MAX_FRAME}). Check the host and the port");
             ClientError::new(ErrorKind::Other, reason)
         })?;
         let (mut frame, mut received) = (take_buffer(len), 0);

@@ -49,9 +49,9 @@ pub(super) fn explain(error: &ClientError, context: &Arc<Context>) -> Option<Cli
 /// The name and a description of the protocol with or without TLS, and with or without SASL.
 const fn protocol((has_tls, has_sasl): (bool, bool)) -> (&'static str, &'static str) {
     match (has_tls, has_sasl) {
-        (false, false) => ("PLAINTEXT", "neither TLS nor a login"),
-        (true, false) => ("SSL", "TLS without a login"),
-        (false, true) => ("SASL_PLAINTEXT", "a login without TLS"),
-        (true, true) => ("SASL_SSL", "TLS and a login"),
+        (false, false) => ("PLAINTEXT", "neither TLS nor SASL"),
+        (true, false) => ("SSL", "TLS without SASL"),
+        (false, true) => ("SASL_PLAINTEXT", "SASL without TLS"),
+        (true, true) => ("SASL_SSL", "TLS and SASL"),
     }
 }

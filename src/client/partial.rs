@@ -35,7 +35,10 @@ impl Cluster {
             match answer {
                 Ok(Ok(found)) => partial.found.extend(found),
                 Ok(Err(error)) => partial.errors.push(error),
-                Err(_) => partial.errors.push(ClientError::new(ErrorKind::Other, "the request has panicked")),
+                Err(_) => partial.errors.push(ClientError::new(
+                    ErrorKind::Other,
+                    "internal error: the request's thread panicked",
+                )),
             }
         }
         Ok(partial)

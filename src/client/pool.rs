@@ -64,7 +64,10 @@ impl Pool {
             || connections.busy.iter().filter(|busy| **busy == lane).count() >= most
         {
             if limit.remaining().is_zero() {
-                return Err(ClientError::new(ErrorKind::TimedOut, "earlier requests have no answer yet"));
+                return Err(ClientError::new(
+                    ErrorKind::TimedOut,
+                    "earlier requests were not answered in time",
+                ));
             }
             // The earlier requests have their own time limits.
             let began = Instant::now();

@@ -33,7 +33,7 @@ const REQUEST_OVERHEAD: usize = 40;
 /// The same for each of its batches.
 const BATCH_OVERHEAD: usize = 10;
 
-const NEEDED_RIGHTS: &str = "The user needs the right WRITE, and before Kafka 2.8 also IDEMPOTENT_WRITE or -X enable.idempotence=false";
+const NEEDED_RIGHTS: &str = "The user needs the WRITE ACL on a topic, and before Kafka 2.8 also IDEMPOTENT_WRITE or -X enable.idempotence=false";
 
 /// The offset of a batch's first record, or why it may not be written.
 pub(crate) type Produced = Result<Offset, ClientError>;
@@ -143,7 +143,7 @@ impl Cluster {
                 .find(|(_, batch)| batch.len() > largest && error.kind() == ErrorKind::Unreachable)
             {
                 Some((_, batch)) => error.with_advice(&format!(
-                    "A record needs {} bytes, and the broker may take no such request",
+                    "A record needs {} bytes, which may exceed the broker's limit for a request",
                     batch.len()
                 )),
                 None => error,

@@ -101,7 +101,7 @@ impl Reach {
                 return Err(error);
             }
             tracing::warn!(
-                "the only broker advertises {wanted}, but topicfs uses {typed}, since: {}",
+                "the only broker advertises {wanted}, but topicfs uses {typed} instead: {}",
                 cause.reason()
             );
             *self.detour.lock() = Some((wanted.to_owned(), typed));
@@ -118,7 +118,7 @@ fn check_distinct(advertised: &[String], context: &Context) -> Result<(), Client
         let target = context.settings.route.target(address);
         if let Some(other) = seen.insert(target.clone(), address).filter(|other| *other != address) {
             let reason = format!(
-                "connect_to leads both {other} and {address} to {target}; each broker needs its own address"
+                "connect_to maps both {other} and {address} to {target}; each broker needs its own address"
             );
             return Err(ClientError::new(ErrorKind::Other, reason));
         }

@@ -11,7 +11,7 @@ use super::error::ClientError;
 use super::login::token::Token;
 use crate::net::gate::Gate;
 use crate::net::http::{self, Endpoint, HttpError};
-use crate::net::retry::{Contact, Failure, Pauses};
+use crate::net::retry::{self, Contact, Failure, Pauses};
 use crate::net::secret::Secret;
 
 /// Confluent Cloud allows 75 requests a second for all clients of a registry together.
@@ -120,7 +120,7 @@ impl Registry {
         });
         let answer = result
             .ok_or_else(|| format!("{self}: earlier requests have failed"))?
-            .map_err(|failure| failure.error)?;
+            .map_err(|failure| retry::with_timeout_advice(&failure.error, timeout))?;
         Ok((answer.status().as_u16(), answer.into_body()))
     }
 

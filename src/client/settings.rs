@@ -48,8 +48,8 @@ pub struct Settings {
 pub enum SettingsError {
     /// The text has no address of a broker.
     #[error(
-        "there is no address of a broker: add the line bootstrap.servers=HOST:PORT, or give kafka://HOST:PORT as SOURCE \
-         and the file as --command-config"
+        "no broker address is set: add the line bootstrap.servers=HOST:PORT, or give kafka://HOST:PORT as \
+         SOURCE and the file as --command-config"
     )]
     NoBroker,
     /// An address has no host, or a port that is no number.
@@ -57,7 +57,7 @@ pub enum SettingsError {
     Address(String),
     /// A topic follows the brokers, as in a URL.
     #[error(
-        "an address names only brokers; a topic is an argument of its own, as in `topicfs cat kafka://{brokers} {path}`"
+        "a kafka:// address can't contain a topic; pass the topic as a separate argument, as in `topicfs cat kafka://{brokers} {path}`"
     )]
     Path {
         /// The part before the slash.

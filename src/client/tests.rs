@@ -185,14 +185,42 @@ fn a_broker_that_is_too_new_or_too_old_is_named() {
     });
     let error = cluster(&broker, LONG).metadata().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unsupported);
-    let text = format!("broker {}: Metadata: needs version 4 to 12, the broker has 20 to 22", broker.address);
+    let text = format!(
+        "broker {}: Metadata: topicfs needs API version 4 to 12, but the broker supports 20 to 22",
+        broker.address
+    );
     assert_eq!(error.to_string(), text);
+}
+
+#[test]
+fn a_controller_is_recognised() {
+    let controller = FakeBroker::start(|request| match request.api {
+        ApiKey::ApiVersions => request.answer(&versions(&[(ApiKey::Fetch, 4, 18), (ApiKey::Vote, 0, 2)])),
+        _ => Reply::Silence,
+    });
+    let error = cluster(&controller, LONG).metadata().unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Unsupported);
+    assert!(
+        error.to_string().ends_with("this looks like a KRaft controller; use a broker's listener"),
+        "{error}"
+    );
+}
+
+#[test]
+fn a_timeout_names_the_option_only_if_the_option_has_set_it() {
+    let broker = FakeBroker::start(|_| Reply::Silence);
+    let mut settings = Settings::from_address(&format!("kafka://{}", broker.address)).unwrap();
+    settings.timeout = Duration::from_millis(200);
+    let error = Cluster::new(settings).keep_trying(|| Ok(())).unwrap_err().to_string();
+    assert!(error.ends_with(" in time (200ms); to wait longer, raise -o cluster_timeout"), "{error}");
+    let error = cluster(&broker, Duration::from_millis(200)).metadata().unwrap_err().to_string();
+    assert!(error.ends_with(" in time"), "{error}");
 }
 
 #[test]
 fn servers_that_are_no_brokers_are_recognised() {
     for (answer, text) in [
-        (&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], "no Kafka broker"),
+        (&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], "not a Kafka broker"),
         (b"\x15\x03\x03\x00\x02\x02\x50", "expects TLS"),
     ] {
         let broker = FakeBroker::start(move |_| Reply::Raw(answer));

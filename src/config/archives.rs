@@ -19,7 +19,9 @@ pub(super) const ENDPOINT: Texts<Config> = Texts {
             Some((url, Some(("http" | "https", rest)))) if !rest.is_empty() && !rest.contains(['@', '?']) => {
                 Some(url.to_owned())
             }
-            Some(_) => return Err("expected http://HOST:PORT or https://HOST:PORT, without a login".into()),
+            Some(_) => {
+                return Err("expected http://HOST:PORT or https://HOST:PORT, without credentials".into());
+            }
             None => None,
         };
         Ok(())

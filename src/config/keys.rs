@@ -74,7 +74,7 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("isolation", "which records of transactions are shown", choice!(Isolation, isolation)),
     key("up_to", "where a partition ends", choice!(UpTo, up_to)),
     key("from", "where a partition starts; first-segment shows deleted records too", choice!(From, from)),
-    key("on_damage", "skip corrupt or lost records, or fail at them", choice!(OnDamage, on_damage)),
+    key("on_damage", "skip corrupt or lost records, or fail on them", choice!(OnDamage, on_damage)),
     key("by_time", "exact reads more to find records that are out of order", choice!(ByTime, by_time)),
     key("tail_records", "the number of records in the file `tail`", of_topic!(Count, tail_records)),
     key(
@@ -130,15 +130,11 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("segment.ms", "age at which a segment is rolled", of_topic!(Milliseconds, segment_ms)),
     key(
         "segment.jitter.ms",
-        "up to how much earlier a segment is rolled",
+        "maximum random time subtracted from segment.ms",
         of_topic!(Milliseconds, segment_jitter_ms),
     ),
-    key("segment.index.bytes", "how large a segment's indexes get", of_topic!(Size, segment_index_bytes)),
-    key(
-        "index.interval.bytes",
-        "bytes of a log between two index entries",
-        of_topic!(Size, index_interval_bytes),
-    ),
+    key("segment.index.bytes", "maximum size of a segment's index", of_topic!(Size, segment_index_bytes)),
+    key("index.interval.bytes", "log bytes between two index entries", of_topic!(Size, index_interval_bytes)),
     key("flush.messages", "records after which a log is synced", of_topic!(Count, flush_messages)),
     key("flush.ms", "milliseconds after which a log is synced", of_topic!(Milliseconds, flush_ms)),
     key(
@@ -195,7 +191,7 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     ),
     key(
         "min.cleanable.dirty.ratio",
-        "share of new records at which a log is compacted",
+        "share of uncompacted bytes at which a log is compacted",
         of_topic!(Ratio, min_cleanable_dirty_ratio),
     ),
 ];
@@ -265,7 +261,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "follow_symlinks",
-        "read partition directories that are links",
+        "read partition directories that are symlinks",
         of_mount!(Flag, options.follow_symlinks),
     ),
     key(
@@ -275,7 +271,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "max_rate",
-        "bytes per second from clusters and buckets, and as many to them",
+        "bytes per second for clusters and buckets, in each direction",
         optional!(NetworkRate, options.client.route.max_rate),
     ),
     key(
@@ -324,7 +320,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "connect_to",
-        "connect to another address than the advertised one; may be repeated",
+        "replace a broker's advertised address; may be repeated",
         Kind::Texts(client::CONNECT_TO),
     ),
     key("proxy", "connect through a SOCKS proxy", Kind::Texts(client::PROXY)),
@@ -382,7 +378,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "last_runs",
-        "limit `verify` and `backup --list` to so many runs of a backup",
+        "limit `verify` and `backup --list` to a backup's newest runs",
         Kind::Texts(archives::LAST_RUNS),
     ),
     key(

@@ -187,15 +187,15 @@ impl<T> Kind<T> {
             Self::Size(..) | Self::Memory(..) => "a size such as 64MiB".to_owned(),
             Self::SizeOrNone(..) => "a size such as 64MiB, or -1".to_owned(),
             Self::SizeLimit(..) => "a size above 0, such as 1GiB".to_owned(),
-            Self::Rate(..) => "bytes a second such as 50MiB".to_owned(),
+            Self::Rate(..) => "bytes per second such as 50MiB".to_owned(),
             Self::NetworkRate(..) => {
-                format!("bytes a second such as 50MiB, and at least {}", show_size(MIN_NETWORK_RATE))
+                format!("bytes per second such as 50MiB, and at least {}", show_size(MIN_NETWORK_RATE))
             }
             Self::Time(..) | Self::TimeLimit(..) => "a time with its unit, such as 10s or 500ms".to_owned(),
             Self::Directory(..) => "an absolute path such as /var/cache/topicfs".to_owned(),
             Self::Formats(..) => {
                 let names: Vec<&str> = formats.extensions().collect();
-                format!("a list of formats, each once, of {}", names.join(", "))
+                format!("a list of distinct formats out of {}", names.join(", "))
             }
             Self::Zone(..) => "`local`, or a timezone such as UTC or Europe/Berlin".to_owned(),
             Self::Choice(names, ..) => alternatives(names),

@@ -93,7 +93,7 @@ fn errors_of_a_file_say_where_and_what_was_expected() {
         ),
         (
             "formats_listed: [txt, xml]\n",
-            "t.yaml:1:17: formats_listed: expected a list of formats, each once, of txt, jsonl, tsv, csv, log, dump, \
+            "t.yaml:1:17: formats_listed: expected a list of distinct formats out of txt, jsonl, tsv, csv, log, dump, \
              not the list `txt, xml`",
         ),
         (
@@ -141,8 +141,7 @@ fn options_of_mount_are_ignored() {
 fn rw_is_only_an_error_on_the_command_line() {
     assert_eq!(
         words("rw"),
-        Err("-o rw: a mount is read-only unless it is for appending: `--rw`, or the option `append`"
-            .to_owned())
+        Err("-o rw: a mount is read-only; to append records, use `--rw` or the option `append`".to_owned())
     );
     assert_eq!(words_of(Caller::MountHelper, "rw"), Ok(Config::default()));
 }
@@ -262,7 +261,7 @@ fn errors_of_sections_say_where() {
         ),
         (
             "formats:\n  csv: %o\n",
-            "t.yaml:2:8: found character that cannot start any token; quotes around it help: '%o' or '*'",
+            "t.yaml:2:8: found character that cannot start any token; put the value in quotes, as in '%o' or '*'",
         ),
         ("formats:\n  json: '%o'\n", &format!("{formats}`json` is a format of topicfs itself")),
         ("formats:\n  TXT: '%o'\n", &format!("{formats}`TXT` is a format of topicfs itself")),
@@ -283,15 +282,15 @@ fn errors_of_sections_say_where() {
         ("formats: {}\nformats: {}\n", "t.yaml:2:1: `formats` is set twice"),
         (
             "formats_listed: [kv]\n",
-            "t.yaml:1:17: formats_listed: expected a list of formats, each once, of txt, jsonl, tsv, csv, log, dump, not the list `kv`",
+            "t.yaml:1:17: formats_listed: expected a list of distinct formats out of txt, jsonl, tsv, csv, log, dump, not the list `kv`",
         ),
         (
             "topics:\n  a:\n    cache_dir: /x\n",
-            "t.yaml:3:5: topics.a: `cache_dir` is one for all topics; it belongs at the top of the file",
+            "t.yaml:3:5: topics.a: `cache_dir` applies to all topics; it belongs at the top of the file",
         ),
         (
             "topics:\n  a:\n    formats: {}\n",
-            "t.yaml:3:5: topics.a: `formats` is one for all topics; it belongs at the top of the file",
+            "t.yaml:3:5: topics.a: `formats` applies to all topics; it belongs at the top of the file",
         ),
         (
             "topics:\n  a:\n    isolaton: x\n",
@@ -315,7 +314,7 @@ fn errors_of_sections_say_where() {
         ),
         (
             "topics:\n  'a[': {}\n",
-            "t.yaml:2:3: topics: `a[` is no pattern: unclosed character class; missing ']'",
+            "t.yaml:2:3: topics: `a[` is not a valid pattern: unclosed character class; missing ']'",
         ),
         ("topics:\n  a: {}\n  b: {}\n  a: {}\n", "t.yaml:4:3: topics: `a` is set twice"),
         (
@@ -336,7 +335,7 @@ fn errors_of_sections_say_where() {
     assert_eq!(wrong, Vec::<String>::new(), "{}", wrong.concat());
     let star = read("topics:\n  *: {}\n").unwrap_err();
     assert!(
-        star.starts_with("t.yaml:2:4: ") && star.ends_with("quotes around it help: '%o' or '*'"),
+        star.starts_with("t.yaml:2:4: ") && star.ends_with("put the value in quotes, as in '%o' or '*'"),
         "{star}"
     );
 }
@@ -354,7 +353,7 @@ fn an_option_applies_to_all_topics_but_rules_of_the_file_stay() {
     );
     assert_eq!(options.of_topic("c").formats_listed, ["csv", "txt"]);
     assert_eq!(options.of_topic("c").timezone.iana_name(), Some("Europe/Berlin"));
-    let section = "that is a section of the file that `config=FILE` names";
+    let section = "this is a section of the configuration file; pass that file with `config=FILE`";
     assert_eq!(self::words("topics=a"), Err(format!("-o topics=a: {section}")));
 }
 
@@ -443,7 +442,7 @@ fn excessive_nesting_is_refused_before_it_is_parsed() {
         format!("a: {}", "[{".repeat(many)),
     ] {
         let error = read(&text).unwrap_err();
-        assert!(error.ends_with("more `[` and `{` than any option has"), "{error}");
+        assert!(error.ends_with("`[` and `{` are nested too deeply"), "{error}");
     }
     let quoted = (0..200).map(|number| format!("  f{number}: '[{{%o'\n")).take(20).collect::<String>();
     assert!(read(&format!("# [[[\nformats:\n{quoted}")).is_ok());

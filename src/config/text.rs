@@ -21,7 +21,9 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > MAX_BYTES {
-        return Err(io::Error::other("more than 16 MiB: this is no configuration file"));
+        return Err(io::Error::other(
+            "the file is larger than 16 MiB, which is too large for a configuration file",
+        ));
     }
     if has_utf16_mark(&bytes) {
         return Err(io::Error::other("the text is UTF-16; save it as UTF-8"));

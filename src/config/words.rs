@@ -136,11 +136,13 @@ fn add(words: &mut ParsedOptions, word: &str, caller: Caller) -> Result<(), Conf
             words.formats.push((name.to_owned(), template));
         }
         ("topics", _) => {
-            return Err(error("that is a section of the file that `config=FILE` names".to_owned()));
+            return Err(error(
+                "this is a section of the configuration file; pass that file with `config=FILE`".to_owned(),
+            ));
         }
         ("rw", None) => {
             return Err(error(
-                "a mount is read-only unless it is for appending: `--rw`, or the option `append`".to_owned(),
+                "a mount is read-only; to append records, use `--rw` or the option `append`".to_owned(),
             ));
         }
         (name, value) => match AnyKey::find(name) {

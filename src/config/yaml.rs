@@ -74,7 +74,7 @@ fn read_below(keys: &[&str], config: &mut Config, path: &Path, text: &str) -> Re
 
 fn check_nesting(path: &Path, text: &str) -> Result<(), ConfigError> {
     let Some((line, column)) = text::find_excessive_nesting(text) else { return Ok(()) };
-    let message = "more `[` and `{` than any option has".to_owned();
+    let message = "`[` and `{` are nested too deeply".to_owned();
     Err(ConfigError::File { path: path.to_owned(), line, column, message })
 }
 
@@ -118,7 +118,7 @@ fn located(path: &Path, error: &serde_yaml::Error) -> ConfigError {
         "did not find expected alphabetic or numeric character",
     ];
     if unquoted.contains(&message.as_str()) {
-        message.push_str("; quotes around it help: '%o' or '*'");
+        message.push_str("; put the value in quotes, as in '%o' or '*'");
     }
     ConfigError::File { path: path.to_owned(), line, column, message }
 }

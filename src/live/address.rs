@@ -81,7 +81,7 @@ fn settings_of_cluster(spec: &str, options: &ClientOptions) -> Result<Option<Set
             Some(_) => {
                 return Err(not_a_source(
                     shown,
-                    "this is a client's file; with --command-config, SOURCE is kafka://HOST:PORT",
+                    "this is a client configuration; with --command-config, SOURCE is kafka://HOST:PORT",
                 ));
             }
         },
@@ -98,7 +98,7 @@ fn read_given(path: &Path) -> io::Result<Vec<u8>> {
     }
     let text = files::read_small(path, MAX_PROPERTIES_BYTES)?;
     if text.contains(&0) && !has_utf16_mark(&text) {
-        return Err(io::Error::other("this is a binary file, and no client's settings"));
+        return Err(io::Error::other("this is a binary file, not a client configuration"));
     }
     Ok(text)
 }

@@ -153,6 +153,7 @@ impl Shared {
             let left = self.time_left(partition, &state, began);
             if left.is_zero() {
                 let failure = self.outages.time_out(partition, state.wants.trouble.failure.as_ref());
+                let failure = failure.with_timeout_advice(self.cluster.settings().timeout);
                 self.outages.give_up(partition, &mut state, &failure);
                 break failure;
             }

@@ -3,9 +3,11 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::client::{ClientError, ErrorCode, ErrorKind};
 use crate::log::LogError;
+use crate::net::retry;
 
 /// An error that several readers may get.
 #[derive(Debug, Clone)]
@@ -29,6 +31,11 @@ impl Failure {
 
     pub(super) fn no_leader() -> Self {
         Self::new(io::ErrorKind::TimedOut, "a partition has no leader")
+    }
+
+    /// See [`retry::with_timeout_advice`].
+    pub(super) fn with_timeout_advice(self, timeout: Duration) -> Self {
+        Self { cause: retry::with_timeout_advice(&self.cause, timeout).into(), ..self }
     }
 
     pub(super) fn into_error(self, path: &Path, action: &'static str) -> LogError {

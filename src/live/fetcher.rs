@@ -143,7 +143,7 @@ impl Shared {
                 // The client waits until the quota allows the next request.
                 Ok(_) if is_throttled => Next::Continue,
                 Ok(_) if self.broker_for(Work::Records, &job.at.partition) != Some(broker) => Next::Continue,
-                Ok(_) => pause(&job, "the answer has no partition"),
+                Ok(_) => pause(&job, "the broker's answer lacks the partition"),
                 Err(error) => take_error(&job, &error),
             };
             new_runs.extend(self.new_run(&job.at));
@@ -243,7 +243,7 @@ impl Shared {
         drop(state);
         match long {
             Some(long) if self.add_end_without_batches(&job.at, long.until) => Next::Continue,
-            _ if checked.doubt.is_some() => pause(job, "the batches are damaged on their way"),
+            _ if checked.doubt.is_some() => pause(job, "the batches are corrupted in transit"),
             _ => pause(job, "the broker has records, but doesn't send them"),
         }
     }

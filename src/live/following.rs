@@ -267,7 +267,7 @@ impl Member {
     }
 
     fn fail(&mut self, error: &ClientError) -> Arc<ClusterPartition> {
-        tracing::debug!(%error, "following goes on after a pause");
+        tracing::debug!(%error, "following resumes after a pause");
         let partition = self.pause();
         let mut state = partition.state.lock();
         state.is_suspect |= is_out_of_range(error);

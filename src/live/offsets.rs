@@ -272,8 +272,9 @@ impl Shared {
     }
 
     fn stop_waiting(&self, partition: &ClusterPartition, state: &mut State, began: Instant) -> Failure {
-        let failure = self.outages.time_out(partition, state.questions.failure.as_ref());
+        let mut failure = self.outages.time_out(partition, state.questions.failure.as_ref());
         if began.elapsed() >= self.cluster.settings().timeout {
+            failure = failure.with_timeout_advice(self.cluster.settings().timeout);
             self.outages.give_up(partition, state, &failure);
         }
         failure

@@ -70,7 +70,7 @@ impl Topics {
         let (cluster, is_refreshing) = (self.cluster.clone(), self.is_refreshing.clone());
         let spawned = std::thread::Builder::new().name("topics".into()).spawn(move || {
             if let Err(error) = cluster.metadata() {
-                tracing::debug!(%error, "the list of topics could not be renewed");
+                tracing::debug!(%error, "the list of topics could not be refreshed");
             }
             is_refreshing.store(false, Ordering::Release);
         });

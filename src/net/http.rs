@@ -160,7 +160,7 @@ impl Endpoint {
             headers.iter().fold(request, |request, (name, value)| request.header(*name, value.reveal()));
         let request = request.header(header::ACCEPT, "*/*").body(json.unwrap_or_default().into());
         let request = request.map_err(|_| {
-            HttpError::Lasting("the URL or the login has a character that HTTP doesn't allow")
+            HttpError::Lasting("the URL or the credentials have a character that HTTP doesn't allow")
         })?;
         self.send_within(request, limit, deadline)
     }

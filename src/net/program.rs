@@ -27,7 +27,7 @@ pub(crate) fn forbid_prompts() {
 /// Fails after [`forbid_prompts`].
 pub(super) fn check_may_prompt() -> io::Result<()> {
     match ARE_PROMPTS_FORBIDDEN.load(Ordering::Relaxed) {
-        true => Err(io::Error::other("it is not started, since it may ask for a password")),
+        true => Err(io::Error::other("the command was not started, since it may ask for a password")),
         false => Ok(()),
     }
 }
@@ -50,7 +50,7 @@ pub(crate) fn output(command: &mut Command, deadline: Instant) -> io::Result<Vec
     let captured = Captured::new()?;
     match captured.wait_for(command.stdout(captured.stdio()?).spawn()?, deadline)? {
         status if status.success() => captured.bytes(),
-        status => Err(io::Error::other(format!("it has failed with {status}"))),
+        status => Err(io::Error::other(format!("the command failed with {status}"))),
     }
 }
 
@@ -85,7 +85,7 @@ impl Captured {
     fn len(&self) -> io::Result<usize> {
         let len = Some(self.0.metadata()?.len()).filter(|len| *len <= MAX_OUTPUT_BYTES);
         len.and_then(|len| len.try_into().ok())
-            .ok_or_else(|| io::Error::other("it has printed more than 1 MiB"))
+            .ok_or_else(|| io::Error::other("the command printed more than 1 MiB"))
     }
 }
 
@@ -100,8 +100,8 @@ mod tests {
             output(command("sh").args(["-c", script]), deadline).map_err(|error| error.to_string())
         };
         assert_eq!(run("echo token", 120), Ok(b"token\n".to_vec()));
-        assert_eq!(run("echo token; exit 3", 120).unwrap_err(), "it has failed with exit status: 3");
-        assert_eq!(run("exec yes", 120).unwrap_err(), "it has printed more than 1 MiB");
+        assert_eq!(run("echo token; exit 3", 120).unwrap_err(), "the command failed with exit status: 3");
+        assert_eq!(run("exec yes", 120).unwrap_err(), "the command printed more than 1 MiB");
         assert_eq!(run("exec sleep 600", 0).unwrap_err(), "timed out");
     }
 }

@@ -120,6 +120,15 @@ impl Pauses {
     }
 }
 
+/// Adds the time limit and its option to a message that ends with "in time". Any other message has a cause that waiting
+/// doesn't cure, or has advice already.
+pub(crate) fn with_timeout_advice(message: &str, timeout: Duration) -> String {
+    match message.ends_with(" in time") {
+        true => format!("{message} ({timeout:?}); to wait longer, raise -o cluster_timeout"),
+        false => message.to_owned(),
+    }
+}
+
 impl<E: Clone> Cooldown<E> {
     pub(crate) const fn new(first: Duration, longest: Duration) -> Self {
         Self { first, longest, failed: None }

@@ -38,7 +38,7 @@ impl Socket {
     pub(super) fn connect(address: &str, deadline: Instant) -> io::Result<Self> {
         sys::prepare_look_up();
         let addresses: Vec<_> = address.to_socket_addrs()?.collect();
-        let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+        let mut failure = io::Error::new(io::ErrorKind::NotFound, "the host name resolves to no address");
         for (index, address) in addresses.iter().enumerate() {
             let left = u32::try_from(addresses.len().saturating_sub(index)).unwrap_or(u32::MAX);
             match TcpStream::connect_timeout(address, remaining(deadline)? / left) {

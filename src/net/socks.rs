@@ -74,7 +74,9 @@ impl Socks {
                     _ => Err(io::Error::other("it refuses the user or the password")),
                 }
             }
-            ([VERSION, _], _) => Err(io::Error::other("it needs a login: socks5://USER:PASSWORD@HOST:PORT")),
+            ([VERSION, _], _) => {
+                Err(io::Error::other("it needs authentication: socks5://USER:PASSWORD@HOST:PORT"))
+            }
             _ => Err(io::Error::other("it doesn't speak SOCKS 5")),
         }
     }
@@ -101,7 +103,7 @@ fn request(socket: &mut Socket, address: &str) -> io::Result<()> {
         [_, 0, _, IPV6] => 16,
         [_, 0, _, NAME] => read::<1>(socket)?[0].into(),
         [_, 2, ..] => return Err(io::Error::other("its rules forbid this address")),
-        [_, 5, ..] => return Err(io::Error::other("this address refuses its connection")),
+        [_, 5, ..] => return Err(io::Error::other("the target address refused the connection")),
         [_, code, ..] => return Err(io::Error::other(format!("it can't reach this address (code {code})"))),
     };
     socket.read_exact(&mut vec![0; host_len + 2])

@@ -175,5 +175,5 @@ fn socket_directory() -> io::Result<PathBuf> {
         Ok(_) => "it is not a private directory of this user".to_owned(),
         Err(error) => created.err().unwrap_or(error).to_string(),
     };
-    Err(io::Error::other(format!("the sockets of ssh need {}: {reason}", directory.display())))
+    Err(io::Error::other(format!("can't use {} for ssh's control sockets: {reason}", directory.display())))
 }

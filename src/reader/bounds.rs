@@ -107,7 +107,7 @@ impl Bound {
             | [Some(Self::Time(Timestamp(from))), Some(Self::Time(Timestamp(to)))]
                 if from > to =>
             {
-                Err(Error::argument("--from lies behind --to"))
+                Err(Error::argument("--from is after --to"))
             }
             range => Ok(range),
         }

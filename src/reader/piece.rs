@@ -131,8 +131,8 @@ impl Piece {
         let later = overtaking.later_end(&self.snapshot.partition, self.cursor.end)?;
         if overtaking.has_moved_too_often() {
             let text = format!(
-                "the cleaner has overtaken the reading {} times, so keys that were written again meanwhile may be missing. \
-                 For a copy, --resume adds them",
+                "compaction has overtaken the reader {} times, so keys that were written again meanwhile \
+                 may be missing. For a copy, --resume adds them",
                 Overtaking::MAX_MOVES
             );
             return Some(Gap::at(self.snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text));
@@ -359,7 +359,9 @@ impl Piece {
         }
         if next < end && end < NO_END && self.snapshot.partition.log_end()? < end {
             self.progress = Progress::Failed;
-            let text = format!("the log was cut while it was {done}, and no longer reaches offset {end}");
+            let text = format!(
+                "the log was truncated while it was being {done}, and no longer reaches offset {end}"
+            );
             return Ok(vec![self.gap(Cause::Unreadable, next..end, text)]);
         }
         if !self.is_last || std::mem::replace(&mut self.is_end_checked, true) {

@@ -208,7 +208,8 @@ impl Wanted {
         let mut bounds = self.from.into_iter().chain(self.to);
         let Some(offset) = bounds.find_map(Bound::offset_like_time) else { return Ok(None) };
         let is_far_beyond = (1..offset.0 / 2).contains(&snapshot.end()?.0);
-        let text = format!("the offset {offset} lies far beyond the log's end; as a time, write @{offset}");
+        let text =
+            format!("offset {offset} is far past the log end offset; if it is a timestamp, write @{offset}");
         Ok(is_far_beyond.then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text)))
     }
 
@@ -218,14 +219,14 @@ impl Wanted {
             (Some(Bound::Commit(None)), _) | (_, Some(Bound::Commit(None)))
                 if snapshot.start()? < snapshot.end()? =>
             {
-                "the group has no commit in some partitions, so all their records count as unread"
+                "the group has no committed offset in some partitions, so all their records count as unread"
             }
             (Some(Bound::Offset(from)), _) => return snapshot.deleted_start(from),
             (Some(Bound::Commit(Some(commit))), _) if commit < snapshot.start()? => {
                 "retention has deleted records that the group has not read"
             }
             (Some(Bound::Commit(Some(commit))), _) if commit > snapshot.partition.log_end()? => {
-                "a commit of the group lies behind the end of its partition"
+                "a committed offset of the group is past the log end offset"
             }
             _ => return Ok(None),
         };
@@ -243,7 +244,7 @@ impl Plan {
     pub(crate) fn behind_open_transaction(&self) -> Option<Gap> {
         let end = Snapshot::new(self.snapshot.view().clone()).end().ok()?.min(self.limit);
         let text = format!(
-            "the offsets from {} on lie behind an open transaction, or were just written",
+            "the offsets from {} on are held back by an open transaction, or were just written",
             self.offsets.end
         );
         (self.offsets.end < end)

@@ -226,7 +226,7 @@ impl DiskCache {
         let file = match written {
             Ok(file) => file,
             Err(error) => {
-                tracing::debug!(path = %path.display(), %error, "an entry of the cache gets no name");
+                tracing::debug!(path = %path.display(), %error, "a cache entry could not be saved");
                 return self.set_aside(bytes, 0);
             }
         };
@@ -293,7 +293,7 @@ impl DiskCache {
                 self.trim();
             }
             Err(error) => {
-                tracing::debug!(path = %path.display(), %error, "an entry of the cache gets no name");
+                tracing::debug!(path = %path.display(), %error, "a cache entry could not be saved");
             }
         }
     }
@@ -314,7 +314,7 @@ impl DiskCache {
         let place = written.map_err(|error| {
             io::Error::new(
                 error.kind(),
-                format!("{error}; the option cache_dir chooses another place, and cache=off needs none"),
+                format!("{error}; choose another directory with -o cache_dir=DIR, or use -o cache=off"),
             )
         })?;
         Ok(Entry { path: None, place: Mutex::new(Arc::downgrade(&place)) })

@@ -24,7 +24,7 @@ pub enum LogError {
     },
     /// Under `read_committed`, another reader has seen later transactions that ended meanwhile. The caller has to try again with the
     /// new state.
-    #[error("{}: more is decided now than when the reading began", path.display())]
+    #[error("{}: transactions were committed or aborted during the read; try again", path.display())]
     TransactionsChanged {
         /// The file.
         path: PathBuf,

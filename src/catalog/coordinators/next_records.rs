@@ -259,7 +259,7 @@ impl<'a> PartitionSearch<'a> {
                 Err(error) => {
                     return self.settle(
                         from..next.next(),
-                        &Next::Unknown(format!("the batch at offset {next} is damaged: {error}").into()),
+                        &Next::Unknown(format!("the batch at offset {next} is corrupt: {error}").into()),
                     );
                 }
             }

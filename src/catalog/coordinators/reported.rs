@@ -35,9 +35,9 @@ const SIDE_BY_SIDE: usize = 8;
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the offsets of partitions are waited for. Those of a partition without a leader stay unknown.
 const ENDS_TIMEOUT: Duration = Duration::from_secs(5);
-const HIDDEN_GROUPS: &str = "the user lacks the right DESCRIBE on some groups. So the list may lack those, \
-    and any whose broker can't load them";
-const HIDDEN_TRANSACTIONS: &str = "the user lacks the right DESCRIBE on some transactional ids or on __transaction_state. \
+const HIDDEN_GROUPS: &str = "the user lacks the DESCRIBE ACL on some groups. So the list may lack those groups, \
+    and any that their coordinator can't load";
+const HIDDEN_TRANSACTIONS: &str = "the user lacks the DESCRIBE ACL on some transactional ids or on __transaction_state. \
     So the list may lack those ids, and any whose broker is down";
 
 /// The coordinators of a live cluster.

@@ -10,12 +10,13 @@ use crate::catalog::coordinators::spread::{Spread, Undescribed};
 use crate::client::probes::{HIDDEN_PARTITIONS, probe_names};
 use crate::client::{ClientError, Cluster, Group};
 
-pub(super) const VACANCY: &str = "a part of __consumer_offsets has no coordinator. It is offline, or its broker can't load it; \
-    see the brokers' logs";
-pub(super) const NO_COORDINATOR: &str = "no group has a coordinator: the cluster has never had a group, or all are unknown. \
-    Telling which takes the right DESCRIBE on __consumer_offsets";
-const EMPTY_OR_VACANT: &str = "the cluster has never had a group, or this one has no coordinator. \
-    Telling which takes the right DESCRIBE on __consumer_offsets";
+pub(super) const VACANCY: &str = "a partition of __consumer_offsets has no coordinator. It is offline, or its \
+    broker can't load it; see the brokers' logs";
+pub(super) const NO_COORDINATOR: &str = "no group has a coordinator: the cluster has never had a group, or all \
+    coordinators are unavailable. To tell which, the user needs the DESCRIBE ACL on \
+    __consumer_offsets";
+const EMPTY_OR_VACANT: &str = "the cluster has never had a group, or this one has no coordinator. To tell \
+    which, the user needs the DESCRIBE ACL on __consumer_offsets";
 
 /// Adds the partitions without a coordinator to `spread`. Returns whether there are any.
 pub(super) fn add_all(cluster: &Cluster, listed: &[Group], spread: &mut Spread) -> Result<bool, ClientError> {

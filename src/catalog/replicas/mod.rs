@@ -84,7 +84,7 @@ impl Choice {
             .find(|(origin, _)| *origin == other.origin)?;
         let end = other.log_end().ok().filter(|end| end != then)?;
         let text = format!(
-            "it has grown beyond {} since the source was opened. Open or mount it again",
+            "this replica has grown beyond {} since the source was opened. Open or mount it again",
             chosen.origin.path().display()
         );
         (end > chosen.log_end().ok()? && !chosen.is_in_use())

@@ -14,7 +14,7 @@ use crate::storage::files;
 use crate::units::{LeaderEpoch, Offset};
 
 pub(super) const HOW_TO_CHOOSE: &str =
-    "Compare them with `topicfs diff`, and name only the right one as SOURCE";
+    "Compare them with `topicfs diff`, and pass only the correct one as SOURCE";
 
 /// One copy of a partition, and its ends.
 pub(super) struct Standing {
@@ -97,7 +97,7 @@ impl Standing {
     /// Returns the gaps of the chosen copy that this one reveals.
     pub(super) fn gaps_of(&self, chosen: &Self) -> Vec<Gap> {
         let unknown = |error: &LogError| {
-            let text = format!("it may be newer than {}: {error}. {HOW_TO_CHOOSE}", chosen.name());
+            let text = format!("this replica may be newer than {}: {error}. {HOW_TO_CHOOSE}", chosen.name());
             vec![self.gap(Cause::UnknownReplica, text)]
         };
         if let Some(error) = &self.failure {
@@ -117,11 +117,13 @@ impl Standing {
             || other.is_some_and(|other| other.leader_epoch != last.leader_epoch)
         {
             let text = format!(
-                "it has diverged from {name}, which Kafka would serve. `topicfs diff` shows the records that only it has"
+                "this replica has diverged from {name}, which Kafka would serve. `topicfs diff` shows the records that only it has"
             );
             return Ok(Some(self.gap(Cause::OtherReplica, text)));
         }
-        let text = format!("it has other records than {name} in the same leader epoch. {HOW_TO_CHOOSE}");
+        let text = format!(
+            "this replica's records differ from those of {name} in the same leader epoch. {HOW_TO_CHOOSE}"
+        );
         let differs = |other: &Header| other.crc != last.crc && other.is_as_written() && last.is_as_written();
         Ok(other.filter(differs).map(|_| self.gap(Cause::UnknownReplica, text)))
     }
@@ -142,7 +144,8 @@ impl Standing {
         let end = self.partition.segments()?.last().map(|last| last.end()).transpose()?;
         let is_unknown = end.is_some_and(|end| matches!(end.tail, Tail::Bad(_)))
             && self.partition.stored_high_watermark().is_none();
-        let text = format!("its end is damaged, so it may have been longer than {}", chosen.name());
+        let text =
+            format!("the end of this replica is corrupt, so it may have been longer than {}", chosen.name());
         Ok(is_unknown.then(|| self.gap(Cause::OtherReplica, text)))
     }
 
@@ -150,7 +153,7 @@ impl Standing {
         let start = self.start.max(chosen.partition.stored_log_start().unwrap_or(Offset(0)));
         let end = self.end.min(chosen.start);
         let text = format!(
-            "it has the older offsets {start}..{end}, which {} lacks. To read them, name it alone as SOURCE",
+            "this replica has the older offsets {start}..{end}, which {} lacks. To read them, pass it as the only SOURCE",
             chosen.name()
         );
         (start < end && self.last.is_some())

@@ -46,7 +46,7 @@ pub(in crate::client) fn exchange(
             let scram = Scram::new(hash, username, if *is_delegation_token { ",tokenauth=true" } else { "" });
             let scram = scram.ok_or_else(|| failed("the system has no random numbers"))?;
             let proof = scram.prove(&send(&scram.first_message(), password)?, password);
-            let proof = proof.ok_or_else(|| failed("the broker's challenge is damaged or too weak"))?;
+            let proof = proof.ok_or_else(|| failed("the broker's challenge is malformed or too weak"))?;
             let answer = send(&proof.message, password)?;
             let is_proved = answer.split(|byte| *byte == b',').next() == Some(proof.expected.as_bytes());
             if is_proved { Ok(()) } else { Err(failed(UNVERIFIED)) }
@@ -59,7 +59,7 @@ pub(in crate::client) fn exchange(
                 return Ok(());
             }
             let refusal: serde_json::Value = serde_json::from_slice(&refusal).unwrap_or_default();
-            let code = token_provider::error_code(&refusal["status"]).unwrap_or("no error code of OAuth");
+            let code = token_provider::error_code(&refusal["status"]).unwrap_or("no OAuth error code");
             Err(failed(&format!("the broker refuses the token: {code}")))
         }
         Sasl::Kerberos { user, service } => {

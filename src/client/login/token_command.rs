@@ -50,7 +50,7 @@ impl TokenCommand {
         }
         let output = program::output(&mut command, deadline).map_err(|error| error.to_string())?;
         let bearer = parse(String::from_utf8_lossy(&output).trim());
-        let bearer = bearer.ok_or("expected a token on one line, or JSON with the member \"token\"")?;
+        let bearer = bearer.ok_or("expected a token on one line, or JSON with the field \"token\"")?;
         let lifetime = lifetime(bearer.token.reveal());
         Ok((bearer, lifetime))
     }

@@ -14,7 +14,8 @@ pub(super) type Values = BTreeMap<String, String>;
 pub(super) const BOOTSTRAP: [&str; 2] = ["bootstrap.servers", "metadata.broker.list"];
 
 /// The reason for refusing a key that bears on security.
-pub(super) const CANNOT_OBEY: &str = "topicfs can't obey this key; remove it, or override it with -X KEY=";
+pub(super) const CANNOT_OBEY: &str =
+    "topicfs doesn't support this key; remove it, or override it with -X KEY=";
 
 /// Keys that only librdkafka knows. A file with one of them is read by librdkafka's rules.
 const OF_LIBRDKAFKA: [&str; 11] = [

@@ -59,7 +59,7 @@ fn tokens(mut rest: &str) -> Result<Vec<Token>, &'static str> {
         rest = match letters.next() {
             None => return Ok(tokens),
             Some('/') if rest.starts_with("/*") => {
-                rest[2..].split_once("*/").ok_or("a comment has no end")?.1
+                rest[2..].split_once("*/").ok_or("a comment is not closed")?.1
             }
             Some('/') if !is_value || rest.starts_with("//") => {
                 rest.split_once(['\n', '\r']).map_or("", |(_, next)| next)

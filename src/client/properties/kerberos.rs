@@ -23,7 +23,7 @@ pub(super) fn login(keys: &Keys<'_>) -> Result<Sasl, SettingsError> {
     let tickets = tickets(keys)?;
     if keys.get(KINIT).is_some() && matches!(tickets, Tickets::Cache(_)) {
         tracing::warn!(
-            "{KINIT} is ignored, since a client's file can't start a program. topicfs uses the ticket that you have"
+            "{KINIT} is ignored, since a client configuration may not start a program. topicfs uses your existing Kerberos ticket"
         );
     }
     let principal = keys.first_of(&["principal"], &["sasl.kerberos.principal"]);

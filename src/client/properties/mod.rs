@@ -65,7 +65,7 @@ impl Settings {
         settings.rack = keys.get("client.rack").map(str::to_owned);
         if let Some(found) = keys.find(&["socket.timeout.ms", "request.timeout.ms"]) {
             let ms =
-                found.value.parse().map_err(|_| value(found.key, "it is not a number of milliseconds"))?;
+                found.value.parse().map_err(|_| value(found.key, "expected a number of milliseconds"))?;
             settings.timeout = Duration::from_millis(ms);
         }
         settings.max_idle = max_idle(&keys)?.unwrap_or(settings.max_idle);
@@ -107,7 +107,7 @@ impl ClientOptions {
 fn max_idle(keys: &Keys<'_>) -> Result<Option<Duration>, SettingsError> {
     const KEY: &str = "connections.max.idle.ms";
     let Some(text) = keys.get(KEY) else { return Ok(None) };
-    let ms: i64 = text.parse().map_err(|_| value(KEY, "it is not a number of milliseconds"))?;
+    let ms: i64 = text.parse().map_err(|_| value(KEY, "expected a number of milliseconds"))?;
     // No limit is -1 for Java, and 0 for librdkafka.
     Ok(Some(if ms > 0 { Duration::from_millis(ms.unsigned_abs()) } else { Duration::MAX }))
 }
@@ -115,7 +115,7 @@ fn max_idle(keys: &Keys<'_>) -> Result<Option<Duration>, SettingsError> {
 fn max_request_bytes(keys: &Keys<'_>) -> Result<Option<usize>, SettingsError> {
     // The second name is librdkafka's.
     let Some(found) = keys.find(&["max.request.size", "message.max.bytes"]) else { return Ok(None) };
-    found.value.parse().map(Some).map_err(|_| value(found.key, "it is not a number of bytes"))
+    found.value.parse().map(Some).map_err(|_| value(found.key, "expected a number of bytes"))
 }
 
 fn reads_committed(keys: &Keys<'_>) -> Result<bool, SettingsError> {

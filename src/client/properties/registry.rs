@@ -170,7 +170,7 @@ fn login(keys: &Keys<'_>, in_url: Option<&str>) -> Result<Option<Login>, Setting
         let find = |option, key| keys.first_of(&[option], &[key]);
         let pair = find("username", "sasl.username").zip(find("password", "sasl.password"));
         pair.map(|(user, password)| format!("{user}:{password}"))
-            .ok_or_else(|| value(BASIC, "the brokers' login has no password"))
+            .ok_or_else(|| value(BASIC, "the brokers' SASL settings have no password to inherit"))
     };
     let user_info = either!(keys, "basic.auth.user.info");
     let pair = match either!(keys, "basic.auth.credentials.source").map(str::to_ascii_uppercase).as_deref() {

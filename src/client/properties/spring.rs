@@ -122,7 +122,7 @@ pub(super) fn expand(value: &str, all: &Values, placeholders: &mut usize) -> Res
     substitute(value, |reference| {
         *placeholders += 1;
         if *placeholders > MAX_PLACEHOLDERS {
-            return Err(format!("its placeholders form a circle, or there are more than {MAX_PLACEHOLDERS}"));
+            return Err(format!("its placeholders form a cycle, or there are more than {MAX_PLACEHOLDERS}"));
         }
         let (name, default) =
             reference.split_once(':').map_or((reference, None), |(name, rest)| (name, Some(rest)));

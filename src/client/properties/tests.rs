@@ -85,7 +85,7 @@ fn settings_that_cannot_work_are_refused_with_their_key() {
 fn a_spring_file_without_an_end_is_refused() {
     let nested = format!("spring:\n  a: {}", "[".repeat(100_000));
     for (text, cause) in
-        [("a=${a}${a}\nspring.kafka.bootstrap-servers=${a}", "form a circle"), (&nested, "brackets")]
+        [("a=${a}${a}\nspring.kafka.bootstrap-servers=${a}", "form a cycle"), (&nested, "brackets")]
     {
         let error = Settings::from_properties(text, Path::new("")).unwrap_err().to_string();
         assert!(error.contains(cause), "{error}");

@@ -86,7 +86,7 @@ fn next_text<'de, A: MapAccess<'de>>(map: &mut A, name: &'static str) -> Result<
     let mut text = String::new();
     let assign = |value: &Value| {
         let found = value.text().filter(|found| !found.is_empty());
-        found.map(|found| found.clone_into(&mut text)).ok_or_else(|| "expected a text".to_owned())
+        found.map(|found| found.clone_into(&mut text)).ok_or_else(|| "expected a string".to_owned())
     };
     map.next_value_seed(Seed(AnyValue { name, assign }))?;
     Ok(text)

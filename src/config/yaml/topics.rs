@@ -67,7 +67,7 @@ impl SeenPatterns {
                 "more than {MAX_WITH_BRACES} patterns have braces; give each name a rule of its own"
             ));
         }
-        TopicPattern::parse(text).map_err(|cause| format!("`{shown}` is no pattern: {cause}"))
+        TopicPattern::parse(text).map_err(|cause| format!("`{shown}` is not a valid pattern: {cause}"))
     }
 }
 
@@ -97,7 +97,7 @@ fn topic_key(name: &str, seen: &[&str]) -> Result<&'static Key<TopicChoices>, St
         Some(key) if seen.contains(&key.name) => Err(format!("`{name}` is set twice")),
         Some(key) => Ok(key),
         None if Entry::find(name).is_some() => {
-            Err(format!("`{name}` is one for all topics; it belongs at the top of the file"))
+            Err(format!("`{name}` applies to all topics; it belongs at the top of the file"))
         }
         None => {
             let near = suggestion(name, TOPIC_KEYS.iter().map(|key| key.name));

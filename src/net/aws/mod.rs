@@ -191,7 +191,7 @@ fn explain(
         (_, Some(failure)) => format!("{}; {REMEDY}", failure.error),
         (Err(error), None) if error.kind() == ErrorKind::ConfigInvalid => error.to_string(),
         (Err(_), None) => format!("they are invalid or have expired; {REMEDY}"),
-        (Ok(None), None) => format!("there are none; {REMEDY}"),
+        (Ok(None), None) => format!("none were found; {REMEDY}"),
     };
     Err(Failure::lasting(reason))
 }

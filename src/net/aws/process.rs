@@ -22,7 +22,7 @@ struct Output {
 /// No message quotes the command or its output, since both may have a secret.
 pub(super) fn run(command: &str, deadline: Instant) -> Result<Credential, String> {
     let words = shlex::split(command).unwrap_or_default();
-    let (name, arguments) = words.split_first().ok_or("a quote in the command has no end")?;
+    let (name, arguments) = words.split_first().ok_or("a quote in the command is not closed")?;
     let bytes = program::output(program::command(name).args(arguments), deadline)
         .map_err(|error| error.to_string())?;
     let output = serde_json::from_slice::<Output>(&bytes).ok().filter(|output| output.version == 1);

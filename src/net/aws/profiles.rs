@@ -70,7 +70,7 @@ impl Profiles {
     pub(in crate::net) fn warn_if_missing(&self) {
         static WARNED: Once = Once::new();
         if let Err(message) = self.check_exists() {
-            WARNED.call_once(|| tracing::warn!("{message}. topicfs goes on without a profile"));
+            WARNED.call_once(|| tracing::warn!("{message}. topicfs continues without a profile"));
         }
     }
 

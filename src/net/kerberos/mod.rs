@@ -108,7 +108,7 @@ impl Kerberos {
             false => Failure::lasting(format!("{}; {remedy}", error.text)),
         };
         let remedy = match self.tickets {
-            Tickets::Cache(_) => "log in with kinit, or name a keytab",
+            Tickets::Cache(_) => "get a ticket with kinit, or configure a keytab",
             Tickets::Keytab(_) => "check the principal and the keytab with kinit -kt",
         };
         // A broker that the KDC doesn't know must not delay the logins at the others.

@@ -73,8 +73,9 @@ pub(super) fn query(prefix: &str, after: &str, depth: Depth, token: Option<&str>
 
 /// Returns the content of a page, and the token of the next one.
 pub(super) fn parse(document: &[u8]) -> io::Result<(Level, Option<String>)> {
-    let page: Page = quick_xml::de::from_reader(document)
-        .map_err(|_| io::Error::other("the answer is no listing: is the endpoint that of the S3 API?"))?;
+    let page: Page = quick_xml::de::from_reader(document).map_err(|_| {
+        io::Error::other("the answer is not a bucket listing; check that s3.endpoint points to the S3 API")
+    })?;
     let next = page.next_continuation_token.filter(|token| page.is_truncated && !token.is_empty());
     if page.is_truncated && next.is_none() {
         return Err(io::Error::other("the server can't continue a listing: it lacks ListObjectsV2"));
@@ -121,6 +122,6 @@ mod tests {
     #[test]
     fn a_page_that_may_be_incomplete_is_an_error() {
         assert!(keys("<IsTruncated>true</IsTruncated>").unwrap_err().to_string().contains("ListObjectsV2"));
-        assert!(keys("").unwrap_err().to_string().contains("no listing"));
+        assert!(keys("").unwrap_err().to_string().contains("not a bucket listing"));
     }
 }

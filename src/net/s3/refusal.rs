@@ -92,7 +92,7 @@ impl Refusal {
             (_, 412, Action::Create) => (ErrorKind::AlreadyExists, "the object exists"),
             (_, 404, Action::Delete) => (ErrorKind::NotFound, "there is no such object"),
             (_, 501, Action::Create) | ("NotImplemented", _, Action::Create) => {
-                (ErrorKind::Unsupported, "the server doesn't offer this encryption, or no conditional writes")
+                (ErrorKind::Unsupported, "the server doesn't support this encryption or conditional writes")
             }
             (_, 507, _) => (ErrorKind::StorageFull, "the server has no space left"),
             (code, ..) if code.ends_with("QuotaExceeded") => {
@@ -107,31 +107,35 @@ impl Refusal {
             ("InvalidAccessKeyId", ..) => {
                 (PermissionDenied, "the access key is unknown to this server, or has expired")
             }
-            ("SignatureDoesNotMatch", ..) => (PermissionDenied, "the secret key doesn't fit the access key"),
+            ("SignatureDoesNotMatch", ..) => {
+                (PermissionDenied, "the secret key doesn't match the access key")
+            }
             ("RequestTimeTooSkewed", ..) => (Other, "the clock of this machine is too far from the server's"),
             ("InvalidObjectState", ..) => {
                 (Other, "the object is in cold storage: restore it first, as with `aws s3api restore-object`")
             }
             _ if self.is_about_kms => {
-                (PermissionDenied, "the user lacks the right kms:Decrypt for the object's key")
+                (PermissionDenied, "the user lacks the permission kms:Decrypt for the object's key")
             }
             (_, 401 | 403, _) if credentials.is_none() => {
                 (PermissionDenied, "the bucket allows no anonymous access")
             }
             (_, 401 | 403, Action::List) => (
                 PermissionDenied,
-                "the user lacks the right s3:ListBucket for this prefix, or the bucket needs -o s3.requester_pays",
+                "the user lacks the permission s3:ListBucket for this prefix, or the bucket needs -o s3.requester_pays",
             ),
-            (_, 401 | 403, Action::Read) => (PermissionDenied, "the user lacks the right s3:GetObject"),
+            (_, 401 | 403, Action::Read) => (PermissionDenied, "the user lacks the permission s3:GetObject"),
             (_, 401 | 403, Action::Create) => (
                 PermissionDenied,
-                "the user lacks the right s3:PutObject, or the bucket demands another encryption",
+                "the user lacks the permission s3:PutObject, or the bucket demands another encryption",
             ),
-            (_, 401 | 403, Action::Delete) => (PermissionDenied, "the user lacks the right s3:DeleteObject"),
+            (_, 401 | 403, Action::Delete) => {
+                (PermissionDenied, "the user lacks the permission s3:DeleteObject")
+            }
             (_, 300..=399, _) => {
                 (Other, "the server redirects to another one: check s3.region and s3.endpoint")
             }
-            _ if self.retry_after > Some(Duration::ZERO) => (Other, "the server demands a pause"),
+            _ if self.retry_after > Some(Duration::ZERO) => (Other, "the server throttles requests"),
             _ => (Other, "the server has refused the request"),
         };
         let separator = if self.code.is_empty() { "" } else { " " };

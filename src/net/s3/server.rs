@@ -90,8 +90,9 @@ impl Location {
         patience: Duration,
     ) -> Result<Self, String> {
         if !is_name(bucket) {
-            return Err("expected s3://BUCKET/PREFIX. The option s3.endpoint names another server than AWS"
-                .to_owned());
+            return Err(
+                "expected s3://BUCKET/PREFIX. For a server other than AWS, set -o s3.endpoint=URL".to_owned()
+            );
         }
         let (region, profiles) = credentials.region_and_profiles()?;
         if options.is_anonymous {
@@ -122,7 +123,7 @@ impl Location {
     /// Returns the server for the region that an answer has named, or else for the user's region.
     pub(super) fn server(&self, named: Option<&str>) -> Result<Server, String> {
         const BAD_ENDPOINT: &str =
-            "the endpoint must be http://HOST:PORT or https://HOST:PORT, without a login";
+            "the endpoint must be http://HOST:PORT or https://HOST:PORT, without credentials";
         let chosen = named.or(self.region.as_deref());
         // A region becomes part of a host's name, so it must not lead to another domain.
         let region =

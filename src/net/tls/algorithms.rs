@@ -59,9 +59,9 @@ pub(super) const fn hint(error: &rustls::Error) -> Option<&'static str> {
         | rustls::Error::PeerIncompatible(_) => {
             Some("The server has no version of TLS that ssl.enabled.protocols and ssl.cipher.suites allow")
         }
-        rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => {
-            Some("The server may need a client certificate, or another of ssl.cipher.suites")
-        }
+        rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => Some(
+            "The server may need a client certificate, or a cipher suite that ssl.cipher.suites doesn't allow",
+        ),
         _ => None,
     }
 }

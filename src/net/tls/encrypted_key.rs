@@ -9,7 +9,7 @@ use p12_keystore::error::Error;
 use super::ciphers;
 use super::der::{OCTET_STRING, SEQUENCE, content, element, encode};
 
-const WRONG_PASSWORD: &str = "ssl.key.password is wrong, or the key is damaged";
+const WRONG_PASSWORD: &str = "ssl.key.password is wrong, or the key is corrupt";
 const TOO_SLOW: &str =
     "its encryption takes too many iterations or too much memory. Encrypt it again with openssl pkcs8 -topk8";
 

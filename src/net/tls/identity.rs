@@ -41,12 +41,11 @@ fn certify(
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, &'static str> {
     let parsed = certificates.iter().map(|der| Some((der, X509Certificate::from_der(der).ok()?.1)));
-    let mut parsed: Vec<Parsed<'_>> = parsed.collect::<Option<_>>().ok_or("a certificate is damaged")?;
+    let mut parsed: Vec<Parsed<'_>> = parsed.collect::<Option<_>>().ok_or("a certificate is corrupt")?;
     let mut fault = "there is no certificate for the private key";
     let fitting = parsed.iter().enumerate().find_map(|(index, (der, certificate))| {
         let Some(signer) = signer(key, der, provider) else {
-            fault =
-                "the private key is damaged, or is none of RSA (2048 to 4096 bits), P-256, P-384 and Ed25519";
+            fault = "the private key is corrupt, or is not RSA (2048 to 4096 bits), P-256, P-384 or Ed25519";
             return None;
         };
         fault = "the private key belongs to none of the certificates";

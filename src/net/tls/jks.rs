@@ -21,7 +21,7 @@ pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const VERSION: u32 = 2;
 const KEY_TAG: u32 = 1;
 const CERTIFICATE_TAG: u32 = 2;
-const DAMAGED: &str = "the JKS store is damaged or cut off";
+const DAMAGED: &str = "the JKS store is corrupt or truncated";
 
 pub(super) fn parse(
     bytes: &[u8],
@@ -33,7 +33,7 @@ pub(super) fn parse(
     if store_password
         .is_some_and(|password| sha1(password, &[b"Mighty Aphrodite", body].concat()) != checksum)
     {
-        return Err("the password is wrong, or the JKS store is damaged");
+        return Err("the password is wrong, or the JKS store is corrupt");
     }
     Ok(contents)
 }

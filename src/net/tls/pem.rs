@@ -47,8 +47,8 @@ pub(super) fn sections(bytes: &[u8]) -> Result<Vec<Section>, &'static str> {
 impl Section {
     /// Parses the text that follows `-----BEGIN `.
     fn parse(text: &str) -> Result<Self, &'static str> {
-        const CUT_OFF: &str = "its PEM text is cut off. In a client's file, write it on one line, or end each line but \
-                               the last with a backslash";
+        const CUT_OFF: &str = "its PEM text is cut off. In a client configuration, write it on one line, or end \
+            each line but the last with a backslash";
         let (label, rest) = text.split_once("-----").ok_or(CUT_OFF)?;
         let (body, _) = rest.split_once(&format!("-----END {label}-----")).ok_or(CUT_OFF)?;
         let (mut words, mut encryption, mut base64) = (body.split_whitespace(), None, String::new());

@@ -31,11 +31,11 @@ pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Contents, &'static s
 const fn fault(error: &Error) -> &'static str {
     match error {
         Error::MacError(_) | Error::UnpadError | Error::Pkcs5Error(_) => {
-            "the password is wrong, or the PKCS12 store is damaged"
+            "the password is wrong, or the PKCS12 store is corrupt"
         }
         Error::UnsupportedEncryptionScheme | Error::UnsupportedMacAlgorithm => {
             "the PKCS12 store uses an algorithm that is not supported. Export it again with openssl pkcs12"
         }
-        _ => "it is neither PEM nor a sound PKCS12 store. Convert a key or a certificate in DER to PEM",
+        _ => "it is neither PEM nor a valid PKCS12 store. Convert a key or a certificate in DER to PEM",
     }
 }

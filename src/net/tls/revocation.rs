@@ -23,7 +23,7 @@ pub(super) fn read(file: &SecretFile) -> Result<Vec<Vec<u8>>, String> {
         vec![bytes]
     };
     if lists.is_empty() || lists.iter().any(|list| CertificateRevocationList::from_der(list).is_err()) {
-        return Err(format!("{file}: this is no sound list of revoked certificates"));
+        return Err(format!("{file}: this is not a valid certificate revocation list"));
     }
     Ok(lists)
 }

@@ -187,7 +187,7 @@ pub(super) fn hint(error: &rustls::Error) -> Option<&'static str> {
              set SSL_CERT_FILE to a PEM file with it"
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "Behind a tunnel, use the certificate's name with -o connect_to. For brokers, \
+            "Through a tunnel, use the certificate's name with -o connect_to. For brokers, \
              ssl.endpoint.identification.algorithm=none skips this check"
         }
         CertificateError::Revoked => "It is listed in ssl.crl.location",

@@ -242,7 +242,7 @@ fn write_acl(file: &File, name: &str, acl: &[u8]) -> io::Result<bool> {
 
 /// Adds the path to an error of setting the access.
 pub(crate) fn failed(path: &Path) -> impl Fn(io::Error) -> LogError {
-    move |source| LogError::Io { path: path.to_owned(), action: "set the rights of", source }
+    move |source| LogError::Io { path: path.to_owned(), action: "set the permissions of", source }
 }
 
 /// Closes a new directory to other users while it is filled.

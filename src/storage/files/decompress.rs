@@ -103,7 +103,7 @@ fn is_padding(rest: &mut impl BufRead) -> io::Result<bool> {
         return Ok(false);
     }
     match rest.bytes().find(|byte| !matches!(byte, Ok(0))).transpose()? {
-        Some(_) => Err(io::Error::other("zeros stand in the place of a gzip header")),
+        Some(_) => Err(io::Error::other("found zeros instead of a gzip header")),
         None => Ok(true),
     }
 }

@@ -344,7 +344,7 @@ pub fn cut(disk: &dyn Disk, path: &Path, len: Option<u64>) -> Result<(), LogErro
         len.map_or(Ok(()), |len| file.set_len(len))?;
         file.sync()
     };
-    cut().map_err(|error| failed(path, "cut or sync", error))
+    cut().map_err(|error| failed(path, "truncate or sync", error))
 }
 
 /// Returns the name that a file has until it is complete.

@@ -52,7 +52,7 @@ impl<'a> HashedFile<'a> {
             piece.resize(left.min(PIECE), 0);
             let read = read_full(self.file, &mut piece, state.hashed)?;
             if read == 0 {
-                let message = format!("it was cut to {} bytes while it was read", state.hashed);
+                let message = format!("it was truncated to {} bytes while it was read", state.hashed);
                 return Err(io::Error::new(io::ErrorKind::UnexpectedEof, message));
             }
             self.add(state, &piece[..read]);
@@ -123,6 +123,6 @@ mod tests {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&[1; 10]).unwrap();
         let error = HashedFile::new(&SourceFile::own(file), 11, &|_| ()).finish().unwrap_err();
-        assert_eq!(error.to_string(), "it was cut to 10 bytes while it was read");
+        assert_eq!(error.to_string(), "it was truncated to 10 bytes while it was read");
     }
 }

@@ -175,7 +175,10 @@ pub fn read_small(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let (file, stat) = open_with_stat(path)?;
     let len = stat.len();
     if len > limit {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("{len} bytes, more than {limit}")));
+        return Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("the file has {len} bytes; the limit is {limit} bytes"),
+        ));
     }
     let mut bytes = vec![0; usize::try_from(len).unwrap_or(0)];
     let read = read_full(&file, &mut bytes, 0)?;

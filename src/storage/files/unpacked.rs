@@ -187,7 +187,7 @@ impl UnpackedFiles {
         }
         let (packed, stat) = files::open_with_stat(path)?;
         if SegmentId::from(stat.id) != id {
-            return Err(io::Error::new(io::ErrorKind::NotFound, "another file has its name now"));
+            return Err(io::Error::new(io::ErrorKind::NotFound, "the file was replaced"));
         }
         let mut share = Share { files: self, bytes: 0 };
         let (file, problem) = self.unpack(&packed, packing, &mut share)?;
@@ -201,7 +201,7 @@ impl UnpackedFiles {
             state.give_up_oldest();
         }
         if let Some(problem) = problem {
-            tracing::warn!(file = %path.display(), problem, "a compressed segment is damaged");
+            tracing::warn!(file = %path.display(), problem, "a compressed segment is corrupt");
             state.problems.insert(id, problem);
         }
         Ok(file)
@@ -247,7 +247,7 @@ impl UnpackedFiles {
                 Unpacked::End => return Ok((file, None)),
                 Unpacked::Bytes(read) if share.bytes + read as u64 > MAX_SEGMENT_BYTES => {
                     format!(
-                        "it unpacks to more than {MAX_SEGMENT_BYTES} bytes, which no segment has; the rest is left out"
+                        "it unpacks to more than {MAX_SEGMENT_BYTES} bytes, which is too large for a segment; the rest is left out"
                     )
                 }
                 Unpacked::Bytes(read) => {

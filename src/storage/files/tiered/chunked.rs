@@ -94,7 +94,7 @@ impl ChunkedLog {
         }
         let stored = source_file::open(path)?;
         if stored.id() != Some(id) {
-            return Err(io::Error::new(io::ErrorKind::NotFound, "another file has its name now"));
+            return Err(io::Error::new(io::ErrorKind::NotFound, "the file was replaced"));
         }
         Ok(Self { state: stored.state()?, stored, id, chunks, transform, decoded, problem: OnceLock::new() })
     }
@@ -108,7 +108,7 @@ impl ChunkedLog {
         let range = self.chunks.bounds[index]..self.chunks.bounds[index + 1];
         let stored = read_range(&self.stored, &range)?.ok_or("the file ends before it");
         let decrypted = stored.and_then(|bytes| match &self.transform.key {
-            Some(key) => key.decrypt(bytes).ok_or("it doesn't fit its authentication tag"),
+            Some(key) => key.decrypt(bytes).ok_or("it doesn't match its authentication tag"),
             None => Ok(bytes),
         });
         let mut bytes = Vec::new();
@@ -124,7 +124,7 @@ impl ChunkedLog {
             Err(cause) => cause,
         };
         self.problem
-            .get_or_init(|| format!("the chunk at byte {} of the file is damaged: {cause}", range.start));
+            .get_or_init(|| format!("the chunk at byte {} of the file is corrupt: {cause}", range.start));
         memory::resize(&mut bytes, len)?;
         bytes.fill(FILLING);
         Ok(bytes)

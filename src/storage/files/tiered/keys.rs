@@ -58,7 +58,7 @@ impl Keys {
         let bytes = self.0.iter().find_map(|key| key.oaep_decrypt::<Sha3_512>(&encrypted).ok());
         let key = bytes.and_then(|bytes| UnboundKey::new(&AES_256_GCM, &bytes).ok()).ok_or_else(|| {
             let remedy = match self.0.len() {
-                0 => "name its private key with -o tiered_key=FILE",
+                0 => "pass its private key with -o tiered_key=FILE",
                 _ => "no file of tiered_key has its private key",
             };
             io::Error::new(

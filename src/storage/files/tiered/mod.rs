@@ -106,7 +106,7 @@ impl TieredFiles {
         // The plug-in doesn't encrypt an empty index.
         if let Some(key) = segment.key.as_ref().filter(|_| !index.range.is_empty()) {
             let message = read_range(&index.file, &index.range)?.and_then(|message| key.decrypt(message));
-            index.decrypted = Some(message.ok_or_else(|| io::Error::other("the index is damaged"))?);
+            index.decrypted = Some(message.ok_or_else(|| io::Error::other("the index is corrupt"))?);
         }
         Ok(Some(Arc::new(index)))
     }
