@@ -18,7 +18,7 @@ use crate::units::printable::Printable;
 pub(super) fn run(args: &CacheArgs) -> anyhow::Result<ExitCode> {
     let config = Config::load(args.config.as_deref(), &args.options, Caller::Person)?;
     let directory = cache_dir(&config.options)
-        .context("there is no cache without HOME, XDG_CACHE_HOME or -o cache_dir")?;
+        .context("the cache directory is unknown; set HOME, XDG_CACHE_HOME or -o cache_dir=DIR")?;
     let found = contents::list(&directory);
     if args.clear {
         // Even if one folder can't be listed, the others are deleted.

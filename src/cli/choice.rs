@@ -21,7 +21,8 @@ use crate::view::scope::Isolation;
 const ARROW: &str = "arrow";
 /// The name of the format that `--format` spells out.
 const TYPED_FORMAT: &str = "format-string";
-pub(super) const PARQUET_ADVICE: &str = "Parquet is made of Arrow: `topicfs cat --format arrow --decoded SOURCE TOPIC | python3 -c \
+pub(super) const PARQUET_ADVICE: &str = "topicfs doesn't write Parquet, but you can convert its Arrow output: \
+    `topicfs cat --format arrow --decoded SOURCE TOPIC | python3 -c \
     'import sys, pyarrow.ipc as i, pyarrow.parquet as p; p.write_table(i.open_stream(sys.stdin.buffer).read_all(), sys.argv[1])' out.parquet`";
 /// How often a command without an end looks at its filter, and how long it stays silent after a failure.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);

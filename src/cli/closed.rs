@@ -115,8 +115,8 @@ fn check_closed(source: &str) -> anyhow::Result<()> {
         let is_closed = directory.join(names::CLEAN_SHUTDOWN).exists() || DirectoryLock::is_taken(&directory);
         if !is_closed {
             return Err(anyhow!(
-                "unmounted, but the logs in {} could not be closed in order; the mount's log says why. The next mount, or a broker, \
-                 checks them when it starts",
+                "unmounted, but the logs in {} were not closed cleanly; the mount's log says why. The next mount, or a \
+                 broker, recovers them when it starts",
                 directory.display()
             ));
         }

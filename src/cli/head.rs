@@ -12,7 +12,7 @@ pub(super) fn run(args: &HeadArgs) -> anyhow::Result<ExitCode> {
     let print = &args.print;
     ensure!(
         print.bookmark.is_none(),
-        "head would move a bookmark past records that it doesn't print; cat takes --bookmark"
+        "head would move a bookmark past records that it doesn't print; use --bookmark with cat"
     );
     let Operands { source, paths, count } = Operands::of("head", &args.source, &args.paths)?;
     let (source, config) = print.load(&args.options, source)?;

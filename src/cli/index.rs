@@ -42,7 +42,7 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     let measure_one = |(partition, segment, bytes): &(&Partition, &Arc<Segment>, &u64)| {
         step.set_label(&partition.path);
         if let Err(error) = measure_segment(&fs, partition, segment) {
-            tracing::debug!(partition = partition.path, %error, "a segment isn't measured by itself");
+            tracing::debug!(partition = partition.path, %error, "can't measure a segment separately");
         }
         step.advance(if is_fetched { 0 } else { **bytes });
     };

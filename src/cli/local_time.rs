@@ -41,7 +41,7 @@ fn note_name(options: &Options, topic: &str, name: &str) {
     };
     if period(TimeZone::UTC) != period(local.clone()) {
         let own = local.iana_name().unwrap_or("your own timezone");
-        NOTED.call_once(|| eprintln!("topicfs: {name} is taken as UTC; -o timezone=local takes it in {own}"));
+        NOTED.call_once(|| eprintln!("topicfs: {name} is read as UTC; -o timezone=local reads it in {own}"));
     }
 }
 

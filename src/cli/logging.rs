@@ -174,7 +174,7 @@ pub(super) fn open_own_file() -> anyhow::Result<File> {
     // sudo may keep the caller's HOME. A log of root in there would block the caller's own mounts from logging.
     let directory = match sys::effective_uid() {
         0 => PathBuf::from("/var/log/topicfs"),
-        _ => crate::config::directories::state().context("there is no syslog, and HOME is not set")?,
+        _ => crate::config::directories::state().context("syslog is not available, and HOME is not set")?,
     };
     DirBuilder::new()
         .recursive(true)

@@ -140,7 +140,7 @@ fn prepare(source: &str, mountpoint: &Path, config: Config, log: Log) -> anyhow:
     let mountpoint = checks::mountpoint(mountpoint, options)
         .map_err(|error| swapped_arguments(source, mountpoint, &error).unwrap_or_else(|| error.into()))?;
     if let Some(dead) = &mountpoint.removed_mount {
-        eprintln!("topicfs: took away the dead mount of {} from {}", dead.source, dead.point.display());
+        eprintln!("topicfs: removed the dead mount of {} from {}", dead.source, dead.point.display());
     }
     Ok(MountJob { source: absolute(source)?, mountpoint: mountpoint.path, config, log })
 }
@@ -198,7 +198,7 @@ fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
     if names_cluster(&job.source) || has_bucket || matches!(registry, Ok(Some(_))) {
         client.log_in()?;
     }
-    match background::split().context("going to the background")? {
+    match background::split().context("can't start in the background")? {
         Process::Parent(waiter) => match waiter.wait() {
             Ok(()) => Ok(ExitCode::SUCCESS),
             Err(text) => Err(anyhow!(text)),

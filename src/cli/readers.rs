@@ -25,7 +25,8 @@ pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
         let line = format!("only {own} can read {}", point.display());
         return match access.allow_other {
             true => Some(format!(
-                "{line}: allow_other takes the rights from the source's files, and a cluster has none. Each user can mount it with their own login"
+                "{line}: allow_other uses the permissions of the source's files, and a cluster has no files. Each user \
+                 can mount it with their own credentials"
             )),
             false => accounts
                 .behind_root()
@@ -38,7 +39,7 @@ pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
         let who = match is_tar {
             true => "all who may read the tar file".to_owned(),
             false => format!(
-                "only {own}: allow_other works for directories or for tar files, and not for buckets or a mix, nor for a backup"
+                "only {own}: allow_other works for directories or for tar files, but not for buckets, backups or mixed sources"
             ),
         };
         return access.allow_other.then(|| format!("{} can be read by {who}", point.display()));

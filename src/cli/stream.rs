@@ -92,7 +92,7 @@ impl<'a> Stream<'a> {
         let bookmark = print.open_bookmark(&fs, condition, self.purpose())?;
         let follows = self.follows || files.iter().any(|file| file.node.follow_start().is_some());
         if follows {
-            ensure!(!self.only_counts, "--count needs a file that ends");
+            ensure!(!self.only_counts, "--count needs a file that ends, so it can't follow new records");
             watch_filter(condition)?;
             output::end_with_reader()?;
         }

@@ -21,7 +21,7 @@ pub enum FsError {
     #[error("no such file or directory")]
     NotFound,
     /// The name has no meaning in this directory.
-    #[error("{name:?} is no name here: use {grammar}")]
+    #[error("{name:?} is not a valid name here: use {grammar}")]
     BadName {
         /// The name as the user typed it.
         name: String,
@@ -68,10 +68,10 @@ pub enum FsError {
         reason: String,
     },
     /// A file or directory of this name exists already.
-    #[error("it is there already")]
+    #[error("it already exists")]
     Exists,
     /// A partition was to be created with another number than the next one.
-    #[error("a topic's partitions have all numbers from 0: the next one is {next}")]
+    #[error("partitions are numbered from 0 without gaps: the next one is {next}")]
     BadPartition {
         /// The only number that can be created.
         next: PartitionId,

@@ -111,7 +111,7 @@ pub(super) fn check_state_topic(
             gaps.push(Gap::at(
                 partition.origin.path(),
                 Cause::Unexplained,
-                "its damage may hide newer commits or states than those that are shown",
+                "corrupt data may hide newer commits or states than those shown",
             ));
         }
     }

@@ -45,7 +45,7 @@ impl Fs {
             }
         };
         if let Err(error) = std::thread::Builder::new().name("idle-files".into()).spawn(work) {
-            tracing::warn!(%error, "idle files stay open");
+            tracing::warn!(%error, "can't start a thread, so idle files stay open");
         }
     }
 

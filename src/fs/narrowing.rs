@@ -18,8 +18,8 @@ use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
 pub(crate) const OF_RECORDS: &str = "To read less, name a partition, or add a start such as --from last-1h";
-const OF_KEY: &str = "To read only the key's partition, name the producers' partitioner: -o key_partitioner=murmur2 for Java, \
-    or crc32 for librdkafka. That misses the records from before partitions were added";
+const OF_KEY: &str = "To read only the key's partition, name the producers' partitioner: -o key_partitioner=murmur2 for Java, or crc32 for \
+    librdkafka. That misses records written before partitions were added";
 const OF_DECODED_KEY: &str = "Decoded keys are not in the saved index, so each command scans for them. To look up several keys, \
     use by-key/ in a mount, which keeps their index while it runs";
 

@@ -30,8 +30,8 @@ const SAMPLED_OFFSETS: i64 = 2000;
 /// The number of offsets in which a value with a schema is searched for the hint.
 const HINT_OFFSETS: i64 = 20;
 
-const SAMPLED: &str = "This topic is large or far away, so only the first and last records of some partitions were read.\n\
-    Other schemas appear here once a mount has decoded their records.\n";
+const SAMPLED: &str = "This topic is large or remote, so only the first and last records of some partitions were read.\nOther schemas appear \
+    here once a mount has decoded their records.\n";
 
 pub(super) fn names(call: &Call<'_>, topic: &Arc<str>) -> Result<Vec<(OsString, Node)>, FsError> {
     let readme = (!search(call, topic)?).then(|| README.to_owned());

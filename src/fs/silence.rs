@@ -12,7 +12,7 @@ pub(super) struct Silences(Mutex<BTreeMap<PathBuf, SystemTime>>);
 
 impl Silences {
     pub(super) fn note(&self, directory: &Path) {
-        tracing::warn!(directory = %directory.display(), "the source answers nobody; requests that wait for it fail");
+        tracing::warn!(directory = %directory.display(), "the source does not respond; requests that wait for it fail");
         self.0.lock().insert(directory.to_owned(), SystemTime::now());
     }
 

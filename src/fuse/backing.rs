@@ -74,7 +74,7 @@ impl Backing {
             Err(error) => {
                 let is_forbidden = error.kind() == io::ErrorKind::PermissionDenied;
                 self.is_refused.fetch_or(is_forbidden, Ordering::Relaxed);
-                tracing::info!(ino = ino.0, %error, "the kernel doesn't read a source file by itself");
+                tracing::info!(ino = ino.0, %error, "can't use FUSE passthrough for a source file");
                 None
             }
         }

@@ -52,7 +52,7 @@ pub(super) fn call<T>(
         Err(_) => {
             Requests::of_process().count_panic();
             Requests::of_process().count_error_by_name(name, libc::EIO);
-            tracing::error!(ino, "{name} panicked; this is a bug in topicfs, the mount goes on");
+            tracing::error!(ino, "{name} panicked; this is a bug in topicfs, but the mount keeps running");
             Err(Errno::EIO)
         }
     }

@@ -16,7 +16,7 @@ pub fn begin(fs: &Arc<Fs>, notifier: Notifier) {
     let sizes = notifier.clone();
     fs.raise_sizes_by(move |ino, at, bytes| {
         if let Err(error) = sizes.store(INodeNo(ino), at, bytes) {
-            tracing::debug!(ino, %error, "the kernel was not told a size");
+            tracing::debug!(ino, %error, "can't update a file's size in the kernel");
         }
     });
     let what = fs.names.forgetting();
@@ -26,7 +26,7 @@ pub fn begin(fs: &Arc<Fs>, notifier: Notifier) {
         }
     };
     if let Err(error) = std::thread::Builder::new().name("forget".into()).spawn(body) {
-        tracing::warn!(%error, "the kernel keeps what is gone");
+        tracing::warn!(%error, "can't start a thread, so the kernel may cache deleted files and records");
     }
 }
 
@@ -41,6 +41,6 @@ fn tell(notifier: &Notifier, what: &Forget) {
     };
     // The kernel returns an error if it has nothing cached, which is harmless.
     if let Err(error) = result {
-        tracing::debug!(?what, %error, "not forgotten");
+        tracing::debug!(?what, %error, "can't invalidate the kernel's cache");
     }
 }

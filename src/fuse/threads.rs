@@ -143,7 +143,7 @@ impl Spare {
         let spare = self.clone();
         let started = thread::Builder::new().name("request".into()).spawn(move || spare.work());
         if let Err(error) = &started {
-            tracing::warn!(%error, "no thread for a request");
+            tracing::warn!(%error, "can't start a thread for a request");
         }
         started.is_ok()
     }
@@ -198,7 +198,7 @@ impl Spare {
             }
         };
         if let Err(error) = thread::Builder::new().name("silence".into()).spawn(body) {
-            tracing::warn!(%error, "requests of a source that hangs wait until it answers");
+            tracing::warn!(%error, "can't start a thread, so requests to a source that hangs won't time out");
         }
     }
 }

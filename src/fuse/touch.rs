@@ -31,7 +31,7 @@ pub fn begin(fs: Arc<Fs>, root: OwnedFd) {
         }
     };
     if let Err(error) = std::thread::Builder::new().name("touch".into()).spawn(body) {
-        tracing::warn!(%error, "programs that watch files of the mount are not told of growth");
+        tracing::warn!(%error, "programs that watch files of the mount are not notified when the files grow");
     }
 }
 

@@ -78,10 +78,12 @@ impl Waiter {
     fn describe_exit(&self) -> String {
         match sys::wait_for(self.child).map(|status| (status.signal(), status.code())) {
             Ok((Some(signal), _)) => {
-                format!("the mount process was ended by signal {signal} before it served")
+                format!("the mount process was killed by signal {signal} before the mount was ready")
             }
-            Ok((_, Some(code))) => format!("the mount process ended with status {code} before it served"),
-            Ok((None, None)) | Err(_) => "the mount process ended before it served".to_owned(),
+            Ok((_, Some(code))) => {
+                format!("the mount process exited with status {code} before the mount was ready")
+            }
+            Ok((None, None)) | Err(_) => "the mount process exited before the mount was ready".to_owned(),
         }
     }
 }
@@ -135,7 +137,7 @@ mod tests {
     fn ending_without_a_report_is_an_error() {
         let (waiter, reporter) = pair();
         drop(reporter);
-        assert_eq!(waiter.wait(), Err("the mount process ended before it served".to_owned()));
+        assert_eq!(waiter.wait(), Err("the mount process exited before the mount was ready".to_owned()));
     }
 
     #[test]

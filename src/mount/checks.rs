@@ -161,7 +161,7 @@ mod tests {
     fn errors_of_missing_mountpoints_name_the_remedy() {
         assert_eq!(
             error(Path::new("/no/such/place")),
-            "mountpoint /no/such/place does not exist; `mkdir -p /no/such/place` makes it"
+            "mountpoint /no/such/place does not exist; create it with `mkdir -p /no/such/place`"
         );
     }
 
@@ -204,7 +204,7 @@ mod tests {
         assert!(check_overlap("/data/a2", &["/data/a"]).is_ok());
         assert_eq!(
             check_overlap("/data/b/m", &["/data/a", "/data/b"]).unwrap_err().to_string(),
-            "mountpoint /data/b/m lies inside the source /data/b; use a directory outside it"
+            "mountpoint /data/b/m is inside the source /data/b; use a directory outside it"
         );
         assert!(matches!(check_overlap("/data", &["/data"]), Err(MountError::InsideSource { .. })));
         assert_eq!(

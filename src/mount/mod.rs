@@ -38,7 +38,7 @@ pub const FS_TYPE: &str = "fuse.topicfs";
 #[derive(Debug, thiserror::Error)]
 pub enum MountError {
     /// The mountpoint doesn't exist.
-    #[error("mountpoint {path} does not exist; `mkdir -p {path}` makes it", path = .0.display())]
+    #[error("mountpoint {path} does not exist; create it with `mkdir -p {path}`", path = .0.display())]
     Missing(PathBuf),
     /// The mountpoint is not a directory.
     #[error("mountpoint {path} is not a directory; mount on an empty directory", path = .0.display())]
@@ -96,7 +96,7 @@ pub enum MountError {
     },
     /// The mountpoint lies inside the source, so the mount would contain itself.
     #[error(
-        "mountpoint {} lies inside the source {}; use a directory outside it",
+        "mountpoint {} is inside the source {}; use a directory outside it",
         path.display(), source_path.display()
     )]
     InsideSource {
@@ -118,7 +118,7 @@ pub enum MountError {
     },
     /// The source lies inside a topicfs mount.
     #[error(
-        "{} lies in the topicfs mount on {}: use ls, cat and tail there, or name the data directory itself",
+        "{} is inside the topicfs mount on {}: use ls, cat and tail there, or name the data directory itself",
         source_path.display(), mount.display()
     )]
     SourceInMount {
@@ -129,7 +129,7 @@ pub enum MountError {
     },
     /// The kernel or the container has no FUSE device.
     #[error(
-        "/dev/fuse does not exist; `modprobe fuse` makes it, a container needs `--device /dev/fuse --cap-add \
+        "/dev/fuse does not exist; run `modprobe fuse`, or start the container with `--device /dev/fuse --cap-add \
          SYS_ADMIN`; `topicfs ls`, `cat` and `tail` work without it"
     )]
     NoDevice,
@@ -141,13 +141,12 @@ pub enum MountError {
     DeviceRefused(io::Error),
     /// The user isn't root, and fusermount3 isn't installed.
     #[error(
-        "users need fusermount3 to mount, which is not here; install the package fuse3, or mount as root"
+        "mounting without root needs fusermount3, which was not found; install the package fuse3, or mount as root"
     )]
     NoHelper,
     /// Only root may use `allow_other` here.
     #[error(
-        "allow_other is refused to users; the line `user_allow_other` in /etc/fuse.conf permits it, or mount \
-         as root"
+        "only root may use allow_other; add the line `user_allow_other` to /etc/fuse.conf, or mount as root"
     )]
     AllowOtherRefused,
     /// The kernel or fusermount3 refused to mount.
@@ -159,7 +158,7 @@ pub enum MountError {
         cause: String,
     },
     /// Mounting succeeded, but the mount doesn't answer.
-    #[error("mounted on {}, but no answer came through the mount: {cause}", path.display())]
+    #[error("mounted on {}, but the mount does not respond: {cause}", path.display())]
     Silent {
         /// The mountpoint.
         path: PathBuf,

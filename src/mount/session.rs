@@ -234,14 +234,16 @@ impl Unmounter {
                 let mut change = [PollFd::new(&mounts, PollFlags::PRI)];
                 match poll(&mut change, None) {
                     Ok(_) | Err(Errno::INTR) => {}
-                    Err(error) => return tracing::warn!(%error, "mounts are not watched"),
+                    Err(error) => {
+                        return tracing::warn!(%error, "can't watch the mount table for a lazy unmount");
+                    }
                 }
             }
             (unmounter.end_follows)();
             let _ = happened.send(Event::Unmounted);
         };
         if let Err(error) = thread::Builder::new().name("mounts".to_owned()).spawn(body) {
-            tracing::warn!(%error, "followers of a mount that is detached stay");
+            tracing::warn!(%error, "can't start a thread, so programs that follow a file keep waiting after a lazy unmount");
         }
     }
 
@@ -326,7 +328,7 @@ fn explain(cause: &io::Error) -> String {
     let hint = if text.contains("Operation not permitted") || text.contains("EPERM") {
         "; a container needs `--cap-add SYS_ADMIN --device /dev/fuse`"
     } else if text.contains("too many FUSE filesystems") {
-        "; /etc/fuse.conf sets `mount_max`"
+        "; raise `mount_max` in /etc/fuse.conf"
     } else {
         ""
     };

@@ -109,8 +109,8 @@ fn next(signals: SignalSet, limit: Option<Duration>, hangup: &Hangup) -> Option<
 
 fn reopen(log: Option<&LogFile>) {
     match log.map(LogFile::reopen) {
-        Some(Err(error)) => tracing::warn!(%error, "the log file could not be opened again"),
-        Some(Ok(())) => tracing::info!("the log file was opened again"),
+        Some(Err(error)) => tracing::warn!(%error, "the log file could not be reopened"),
+        Some(Ok(())) => tracing::info!("the log file was reopened"),
         None => {}
     }
 }

@@ -30,7 +30,7 @@ pub enum UnmountError {
     NotMounted(PathBuf),
     /// The path lies inside a mount, but isn't its mountpoint.
     #[error(
-        "{} is not a mountpoint, it lies in the mount on {mount}; `topicfs umount {mount}`",
+        "{} is not a mountpoint, but is inside the mount on {mount}; use `topicfs umount {mount}`",
         path.display(), mount = mount.display()
     )]
     Inside {
@@ -41,7 +41,7 @@ pub enum UnmountError {
     },
     /// The mount belongs to another file system.
     #[error(
-        "{path} is a mount of type {fs_type}, not ours; `umount {path}` takes it away",
+        "{path} is a mount of type {fs_type}, not a topicfs mount; use `umount {path}`",
         path = path.display()
     )]
     NotOurs {
@@ -127,7 +127,12 @@ pub(super) fn release(point: &Path, how: UnmountMode) -> io::Result<()> {
 }
 
 fn through_helper(point: &Path, how: UnmountMode) -> io::Result<()> {
-    let missing = || io::Error::new(io::ErrorKind::NotFound, "users need fusermount3, which is not here");
+    let missing = || {
+        io::Error::new(
+            io::ErrorKind::NotFound,
+            "unmounting without root needs fusermount3, which was not found; install the package fuse3",
+        )
+    };
     let mut command = Command::new(helper().ok_or_else(missing)?);
     command.arg("-u").args((how == UnmountMode::Detach).then_some("-z")).arg("--").arg(point);
     let output = command.stdin(Stdio::null()).output()?;
@@ -227,7 +232,7 @@ mod tests {
         assert_eq!(error(&path), format!("nothing is mounted on {}", path.display()));
         assert_eq!(
             error(Path::new("/proc")),
-            "/proc is a mount of type proc, not ours; `umount /proc` takes it away"
+            "/proc is a mount of type proc, not a topicfs mount; use `umount /proc`"
         );
         assert_eq!(
             error(&path.join("x")),

@@ -12,7 +12,7 @@ pub enum ViewError {
     #[error(transparent)]
     Log(#[from] LogError),
     /// There is damage, and the user has asked for an error in this case.
-    #[error("{file}: damage before offset {offset}, and on_damage is error")]
+    #[error("{file}: corrupt data before offset {offset}, and on_damage is error")]
     Damaged {
         /// The segment's name.
         file: String,
@@ -20,7 +20,7 @@ pub enum ViewError {
         offset: Offset,
     },
     /// The source lacks records, and the user has asked for an error in this case.
-    #[error("it may lack records, and on_damage is error: {0}")]
+    #[error("records may be missing, and on_damage is error: {0}")]
     Incomplete(Box<Gap>),
 }
 

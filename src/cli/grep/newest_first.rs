@@ -126,8 +126,8 @@ fn warn_of_later_hits(session: &Session<'_>, all: Vec<Backward>) {
     let Ok(()) = rounds::read(session.fs, &session.request.search, windows, &mut first);
     if let FirstHit(Some(topic)) = first {
         tracing::warn!(
-            "{topic} is compacted, and hits that were written during the search may have replaced older ones. \
-             Repeat the search to see them"
+            "{topic} is compacted, and matches that were written during the search may have replaced older ones. Repeat \
+             the search to see them"
         );
     }
 }

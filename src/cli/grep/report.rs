@@ -133,7 +133,10 @@ impl Report {
             let source = history.runs.address_of(former.last_run.number);
             self.say(
                 "history".to_owned(),
-                format!("{what} {} is not searched; its last state is in the SOURCE {source}", former.name),
+                format!(
+                    "{what} {} is not searched; to search its last state, use {source} as SOURCE",
+                    former.name
+                ),
             );
         }
     }

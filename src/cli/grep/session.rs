@@ -98,7 +98,7 @@ impl<'a> Session<'a> {
         let first_lane = self.printer.lanes();
         let wanted = self.add_lanes()?;
         if matches!(self.request.search.output, Output::Format(Format::Log)) && self.printer.lanes() > 1 {
-            anyhow::bail!("--format log makes a segment, so name one partition, as in orders/0");
+            anyhow::bail!("--format log writes one segment, so name one partition, as in orders/0");
         }
         let mut pieces = Vec::new();
         for (lane, plan) in (first_lane..).zip(self.plan(wanted)?) {

@@ -45,8 +45,9 @@ pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
             .iter()
             .filter_map(|lag| lag.group.partition)
             .filter(|own| groups.spread.damaged.contains(own));
-        notes = own.map(|own| format!("damage in {OFFSETS_TOPIC}-{own} may hide newer commits")).collect();
-        let advice = if args.reset.is_wanted() { "; --create makes it" } else { "" };
+        notes =
+            own.map(|own| format!("corrupt data in {OFFSETS_TOPIC}-{own} may hide newer commits")).collect();
+        let advice = if args.reset.is_wanted() { "; --create creates it" } else { "" };
         notes.extend(groups.groups.is_empty().then(|| format!("there is no group {name}{advice}")));
     } else if groups.groups.is_empty() && notes.is_empty() {
         notes.extend(fs.why_empty(&Node::Coordinator(CoordinatorNode::Groups)));

@@ -46,7 +46,7 @@ fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Row
                 let expected = *columns.get_or_insert(cells.len());
                 ensure!(
                     cells.len() == expected,
-                    "line {number}: it has {} columns, and the lines before have {expected}",
+                    "line {number}: found {} columns, but the earlier lines have {expected}",
                     cells.len()
                 );
                 if owner.first().is_some_and(|owner| owner != group) {
@@ -59,7 +59,7 @@ fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Row
         let first = offsets.entry(name.clone()).or_insert(Row { offset, line: number }).offset;
         ensure!(
             first == offset,
-            "line {number}: {} has the offsets {first} and {offset}",
+            "line {number}: {} is listed twice, with the offsets {first} and {offset}",
             named::text(&name)
         );
     }

@@ -129,7 +129,10 @@ fn partitions(fs: &Fs, named: &[String], lag: &GroupLag) -> anyhow::Result<Vec<T
             }
         }
     }
-    ensure!(!all.is_empty(), "the group has no offset for any topic of the source; --topic names one");
+    ensure!(
+        !all.is_empty(),
+        "the group has no committed offset for any topic of the source; choose a topic with --topic"
+    );
     Ok(all)
 }
 
@@ -155,14 +158,14 @@ fn change(
     let new_offset = match goal {
         Goal::InFile(Row { offset: NO_COMMIT, .. }) => None,
         Goal::InFile(Row { offset, .. }) | Goal::To(Bound::Offset(offset)) => {
-            ensure!(offset.0 <= end, "offset {offset} lies behind the end of the log, which is {end}");
+            ensure!(offset.0 <= end, "offset {offset} is past the log end offset ({end})");
             // Below the start, a consumer would use `auto.offset.reset`, and might skip everything.
             Some(offset.0.max(start))
         }
         Goal::To(bound) => Some(bound.offset(snapshot)?.0.max(start)),
         Goal::BehindNextRecord => match place.next_in(known) {
             Next::Record(offset, _) => Some(offset.next().0),
-            Next::Nothing => bail!("no record waits for the group"),
+            Next::Nothing => bail!("the group has no unread record to skip"),
             Next::Unknown(cause) => {
                 bail!("the next record is unknown: {cause}; {}", way_past(fs, place))
             }
@@ -193,10 +196,10 @@ fn way_past(fs: &Fs, place: &GroupPartition) -> String {
     });
     match served {
         Some(offset) => format!(
-            "consumers can go on at offset {offset}, though the broker's files may have valid records before it. \
-             If no other replica is sound, replace --skip by --topic {} --to {offset}",
+            "consumers can resume at offset {offset}, though the broker's files may have valid records before it. If no \
+             other replica is intact, replace --skip with --topic {} --to {offset}",
             named::text(&name)
         ),
-        None => "--topic and --to OFFSET move the group; `topicfs verify` of a live cluster names the offset behind damage".to_owned(),
+        None => "move the group with --topic and --to OFFSET; `topicfs verify` on a live cluster reports the first offset after the corrupt data".to_owned(),
     }
 }

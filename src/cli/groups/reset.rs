@@ -1,5 +1,6 @@
 //! Shows the new offsets of a group, and with `--execute` commits them.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -55,7 +56,9 @@ fn coordinator<'a>(fs: &'a Fs, group: &Group) -> anyhow::Result<(&'a Cluster, Op
             group.name,
             counted(count, "member")
         ),
-        None => bail!("--execute needs a group without members, but those of {} are not known", group.name),
+        None => {
+            bail!("--execute needs a group without members, but the members of {} are unknown", group.name)
+        }
     }
 }
 
@@ -83,7 +86,7 @@ fn execute(
             group.offsets.get(&(name.topic.clone(), name.partition)).filter(|old| !old.metadata.is_empty());
         if let Some(old) = old {
             eprintln!(
-                "topicfs: {}: the new commit lacks the metadata of the old one: {}",
+                "topicfs: {}: the new commit drops the old commit's metadata: {}",
                 named::text(name),
                 old.metadata
             );
@@ -93,16 +96,20 @@ fn execute(
     let results =
         if wanted.is_empty() { Ok(Vec::new()) } else { cluster.commit(broker, &group.name, &wanted) };
     let results = results.context("the offsets may or may not be committed")?;
+    let mut failed = BTreeMap::<String, Vec<String>>::new();
     for (name, error) in
         names.iter().zip(&results).filter_map(|(name, result)| Some((name, result.as_ref().err()?)))
     {
         let cause =
             if error.code() == Some(UNKNOWN_MEMBER_ID) { "; a member has joined the group" } else { "" };
-        eprintln!("topicfs: {} is not committed: {error}{cause}", named::text(name));
+        failed.entry(format!("{error}{cause}")).or_default().push(named::text(name));
+    }
+    for (cause, partitions) in failed {
+        eprintln!("topicfs: can't commit {}: {cause}", partitions.join(", "));
     }
     let committed = results.iter().flatten().count();
     eprintln!(
-        "topicfs: committed {}; --from-file takes the old offsets back",
+        "topicfs: committed {}; to undo this, pass the old offsets to --from-file",
         counted(committed, "new offset")
     );
     Ok(ExitCode::from(if committed == results.len() { 0 } else { COULD_NOT_RUN }))

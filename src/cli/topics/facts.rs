@@ -87,7 +87,7 @@ pub(super) fn of_topics(fs: &Fs, tree: &Tree, names: &[&str]) -> Vec<TopicFacts>
         Some(cluster) if !names.is_empty() => {
             let configs = cluster.some_configs(names, &CONFIGS);
             configs
-                .inspect_err(|error| eprintln!("topicfs: the policies are unknown: {error}"))
+                .inspect_err(|error| eprintln!("topicfs: can't read the topics' cleanup policies: {error}"))
                 .unwrap_or_default()
         }
         _ => names.iter().map(|name| ((*name).to_owned(), configs_on_disk(fs, name))).collect(),
@@ -134,10 +134,12 @@ fn of_topic(
 fn of_partition(fs: &Fs, partition: &Partition, replication: Option<Replication>) -> PartitionFacts {
     // A request would wait for a new leader.
     let (row, silence) = match is_offline(replication.as_ref()) {
-        true => (PartitionRow::unknown(partition), "it is offline: no replica can lead it"),
+        true => {
+            (PartitionRow::unknown(partition), "the partition is offline: no replica can become its leader")
+        }
         false => (
             PartitionRow::of(partition, fs.of_topic(&partition.name.topic).scope()),
-            "its broker has not told its offsets",
+            "the broker did not return the partition's offsets",
         ),
     };
     let records = row.end_offset.zip(row.start_offset).map(|(end, start)| end.saturating_sub(start).max(0));

@@ -153,12 +153,12 @@ fn note_missing_rights(fs: &Fs, topics: &[TopicFacts]) {
     let lacks = |has: fn(&TopicFacts) -> bool| !topics.is_empty() && !topics.iter().any(has);
     let rights = [
         lacks(|topic| topic.by_partition.iter().any(|one| one.bytes.is_some() || one.unreadable.is_some()))
-            .then_some("sizes need the right DESCRIBE on the cluster"),
+            .then_some("sizes need the DESCRIBE ACL on the cluster"),
         lacks(|topic| topic.policy.is_some())
-            .then_some("policies need the right DESCRIBE_CONFIGS on the topics"),
+            .then_some("policies need the DESCRIBE_CONFIGS ACL on the topics"),
     ];
     let rights: Vec<_> = rights.into_iter().flatten().collect();
     if fs.source.services().brokers.is_some() && !rights.is_empty() {
-        eprintln!("topicfs: `-` is unknown: {}", rights.join("; "));
+        eprintln!("topicfs: `-` means unknown: {}", rights.join("; "));
     }
 }

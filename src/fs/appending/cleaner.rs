@@ -124,7 +124,7 @@ impl CleanerThread {
         let all: Vec<_> = directories.iter().flat_map(|owned| self.with_policy(owned, stopped)).collect();
         let Ok(refused) = catch_unwind(AssertUnwindSafe(|| DuePartition::refused_topics(&all))) else {
             Requests::of_process().count_panic();
-            return tracing::error!("a panic while keys were checked");
+            return tracing::error!("panic while checking keys for compaction; this is a bug in topicfs");
         };
         for partition in all.iter().take_while(|_| is_running(stopped)) {
             let DuePartition { name, due, .. } = partition;
@@ -191,7 +191,7 @@ impl CleanerThread {
             Ok(Err(error)) => self.log_failure(task, name, error.to_string()),
             Err(_) => {
                 Requests::of_process().count_panic();
-                tracing::error!(partition = %name, "a panic while old records were looked for");
+                tracing::error!(partition = %name, "panic during retention or compaction; this is a bug in topicfs");
             }
         }
     }
@@ -209,7 +209,7 @@ impl CleanerThread {
     fn remove(&self, due: removal::Due) {
         for owned in &self.directories {
             if let Err(error) = owned.remove_set_aside(due) {
-                tracing::warn!(%error, "a deleted segment is still there; the next mount removes it");
+                tracing::warn!(%error, "can't remove the files of a deleted segment; the next mount removes them");
             }
         }
     }

@@ -51,12 +51,12 @@ pub(super) fn create_in_cluster(
 ) -> Result<(), FsError> {
     if !matches!(parent, Node::Root) {
         return Err(FsError::refused(
-            "in a live cluster only topics can be made; kafka-topics --alter adds partitions",
+            "in a live cluster, mkdir only creates topics; add partitions with kafka-topics --alter",
         ));
     }
     check_new_topic(call, topic)?;
     if !call.options.allow_cluster_topics {
-        return Err(FsError::refused("topics of a live cluster are made with allow_create=true only"));
+        return Err(FsError::refused("to create topics in a live cluster, mount with -o allow_create=true"));
     }
     cluster.create_topic(topic).map_err(|error| creation_error(call, refusals, &error))
 }

@@ -289,45 +289,45 @@ fn unreadable<'a>(configs: &'a TopicConfigs, policy: &Policy) -> Option<&'a Unre
 impl fmt::Display for ReasonToKeep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const NAME_IT: &str =
-            "name the policy: -o cleanup.policy=compact, or -o cleanup.policy=delete,retention.ms=...";
+            "set the policy: -o cleanup.policy=compact, or -o cleanup.policy=delete,retention.ms=...";
         match self {
             Self::Unreadable(UnreadableConfig { name, row }) => {
                 let source = row.source.name();
                 write!(f, "{name} is {:?} ({source}), which topicfs can't read", row.value)?;
                 if row.value.contains("${") {
-                    f.write_str(": only the broker can ask its config providers")?;
+                    f.write_str(": only the broker can resolve config providers")?;
                 }
-                write!(f, "; say -o {name}=...")
+                write!(f, "; set -o {name}=...")
             }
             Self::Tiered => f.write_str(
                 "the topic is tiered, and the directory doesn't show which of its segments were uploaded; its broker deletes them by \
                  local.retention.ms and local.retention.bytes",
             ),
             Self::Internal => f.write_str(
-                "an internal topic, in which Kafka keeps its own state; name the topic if its old records may go",
+                "an internal topic, in which Kafka keeps its own state; name the topic explicitly if its old records may be deleted",
             ),
             Self::NeverCompacted => f.write_str(
-                "its broker has never compacted this topic, of which only the last record of each key would stay; name the topic if that is \
-                 wanted",
+                "the broker has never compacted this topic, and compaction keeps only the last record of each key; name \
+                 the topic explicitly if you want that",
             ),
             Self::UnknownPolicy => f.write_str(
-                "the topic may be a compacted one, and its cluster's metadata isn't here; say -o cleanup.policy=delete too if old segments \
-                 may go",
+                "the topic may be compacted, and the cluster metadata isn't here; add -o cleanup.policy=delete if old \
+                 segments may be deleted",
             ),
             Self::UnknownRetention => f.write_str(
-                "how long the cluster keeps these records isn't known here; say -o retention.ms=... or -o retention.bytes=...",
+                "the topic's retention in the cluster is unknown; set -o retention.ms=... or -o retention.bytes=...",
             ),
             Self::OtherTopic => write!(
                 f,
-                "its id is another one than that of the topic in the cluster, whose policy isn't for it; {NAME_IT}"
+                "the topic id differs from the one in the cluster metadata, so the cluster's policy doesn't apply; {NAME_IT}"
             ),
             Self::UnknownDefaults => f.write_str(
-                "its broker may have other defaults than Kafka's in its server.properties; name that file as SOURCE, or say \
+                "the broker's server.properties may override Kafka's defaults; pass that file as SOURCE, or set \
                  -o cleanup.policy=...,retention.ms=...",
             ),
             Self::DamagedMetadata => write!(
                 f,
-                "the cluster's metadata can't be read in full, and may have another policy for it; {NAME_IT}"
+                "the cluster's metadata can't be read in full, and may set a different policy for this topic; {NAME_IT}"
             ),
             Self::OldMetadata { written } => {
                 f.write_str("the cluster has other nodes, which may have changed the policy since ")?;
@@ -338,7 +338,7 @@ impl fmt::Display for ReasonToKeep {
                     }
                     _ => f.write_str("the metadata here was written")?,
                 }
-                write!(f, "; {NAME_IT}; or say --trust-metadata if nobody has changed it")
+                write!(f, "; {NAME_IT}; or pass --trust-metadata if nobody has changed it")
             }
         }
     }

@@ -95,7 +95,7 @@ impl Writing {
         };
         let thread = std::thread::Builder::new().name("upkeep".to_owned()).spawn(body);
         if let Err(error) = &thread {
-            tracing::warn!(%error, "logs are flushed and checkpointed at unmounting only");
+            tracing::warn!(%error, "can't start a thread, so logs are flushed and checkpointed only at unmount");
         }
         let upkeep = thread.ok().map(|thread| (stop, thread));
         let cleaner = Cleaner::start(directories.clone(), options, cluster);
@@ -284,7 +284,7 @@ fn flush_and_checkpoint(directories: &[Arc<OwnedDirectory>], last: &mut Instant)
     *last = Instant::now();
     for directory in directories {
         if let Err(error) = directory.checkpoint() {
-            tracing::warn!(directory = %directory.path().display(), %error, "no checkpoints");
+            tracing::warn!(directory = %directory.path().display(), %error, "can't write the checkpoint files");
         }
     }
 }
@@ -294,8 +294,9 @@ pub fn replicas_warning(cluster: &Cluster, name: &TopicPartition) -> Option<Stri
     let TopicPartition { topic, partition } = name;
     let count = cluster.now().replicas(topic, *partition).filter(|count| *count > 1)?;
     Some(format!(
-        "{topic}/{partition} has {count} replicas, and the others don't have what is appended here. If one of them leads before it has \
-         fetched the records, they are cut off: start this broker first, and let it lead"
+        "{topic}/{partition} has {count} replicas, and the others don't have what is appended here. If one of them \
+         becomes leader before it has fetched the new records, they are truncated. Start this broker first, and make it \
+         the leader"
     ))
 }
 

@@ -43,8 +43,8 @@ impl Refusals {
         let text = match writer.records() {
             _ if matches!(error, WriteError::Partly { .. } | WriteError::Ended) => error.to_string(),
             0 => error.to_string(),
-            1 => format!("{error}. Of the same file, 1 record before it was appended"),
-            records => format!("{error}. Of the same file, {records} records before it were appended"),
+            1 => format!("{error}. 1 earlier record of the same file was appended"),
+            records => format!("{error}. {records} earlier records of the same file were appended"),
         };
         self.add(writer.sink().path(), &text);
     }

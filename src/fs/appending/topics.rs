@@ -43,7 +43,7 @@ impl Writing {
         match parent {
             Node::Root => self.create_topic(call, text, mode),
             Node::Topic(topic) => self.create_next(call, topic, text, mode),
-            _ => Err(FsError::refused("directories can be made here: topics, and partitions in them")),
+            _ => Err(FsError::refused("mkdir only creates a topic in the root, or a partition in a topic")),
         }
     }
 
@@ -56,7 +56,7 @@ impl Writing {
     ) -> Result<(), FsError> {
         if self.cluster.is_some() {
             return Err(FsError::refused(
-                "topicfs deletes no topics of a live cluster; kafka-topics --delete does",
+                "topicfs can't delete topics of a live cluster; use kafka-topics --delete",
             ));
         }
         let text = name.to_str().ok_or(FsError::NotFound)?;
@@ -67,7 +67,7 @@ impl Writing {
         };
         let partitions = current_partitions(call, topic);
         if !call.options.allow_delete {
-            return Err(FsError::refused("topics are removed with allow_delete=true only"));
+            return Err(FsError::refused("to delete topics or partitions, mount with -o allow_delete=true"));
         }
         self.check_cluster(call)?;
         let gone: Vec<_> = match parent {
@@ -135,8 +135,9 @@ impl Writing {
         match cluster {
             Some(id) if !call.options.allow_cluster_topics => Err(FsError::Refused {
                 reason: format!(
-                    "the directory belongs to cluster {id}, whose metadata says which topics there are: a broker sets others aside as \
-                     -stray; allow_cluster_topics=true makes and removes them all the same"
+                    "can't create or delete topics here: the directory belongs to cluster {id}, and a broker renames \
+                     partitions that its metadata doesn't list to -stray. Use an empty directory, or override this with \
+                     -o allow_cluster_topics=true"
                 ),
             }),
             _ => Ok(()),

@@ -41,7 +41,7 @@ pub(crate) fn topic_sink(
     // A user may write to a topic without the right to read it.
     let unchecked = |error| {
         tracing::warn!(
-            "keys go where Java's producer puts them; the rule of other producers can't be checked: {error}"
+            "keys are partitioned as by Java's producer; can't check which partitioner the topic's other producers use: {error}"
         );
         KeySample::new()
     };

@@ -48,7 +48,7 @@ impl LowEstimates {
         all.pop(&id);
         drop(all);
         tracing::warn!(
-            "a file in {} is longer than its estimate of {estimate} bytes, so a copy of that size is incomplete. `wc -c FILE` tells the exact size",
+            "a file in {} is longer than its estimate of {estimate} bytes, so a copy of that size is incomplete. `wc -c FILE` prints the exact size",
             node.directory_in_messages()
         );
     }

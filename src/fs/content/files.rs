@@ -67,7 +67,7 @@ fn problems(fs: &Fs) -> Vec<u8> {
     for (directory, time) in fs.silences.all() {
         let time =
             jiff::Timestamp::try_from(time).map_or_else(|_| "?".to_owned(), |time| format!("{time:.0}"));
-        let cause = format!("answered nobody for 10 s at {time}: requests that waited for it failed");
+        let cause = format!("did not respond for 10 s at {time}, so the requests that waited for it failed");
         tell(&Problem::of_file(&directory, Kind::Unreadable, cause));
     }
     cluster_problems(fs).iter().for_each(&mut tell);

@@ -14,11 +14,11 @@ This is a Kafka data directory, shown as plain files by topicfs and mounted with
 become records. Everything else is read-only.
 
   echo hello >> notes/0/append        append one record; its value is the line
-  append.tsv  .jsonl  .csv            lines with key and value, as log.tsv, log.jsonl and log.csv have them
-  notes/append.tsv                    the same files in a topic put each record into the partition of its key
+  append.tsv  .jsonl  .csv            lines with key and value, in the formats of log.tsv, log.jsonl and log.csv
+  notes/append.tsv                    in a topic's directory, the same files choose each record's partition by its key
   append.nul  append.blob             values that end with a NUL byte; one value for a whole file: cp photo.jpg notes/0/append.blob
   mkdir notes  mkdir notes/1          create a topic with one partition; add the next partition
-  cat .topicfs/problems               shows why a line was refused
+  cat .topicfs/problems               show why a line was rejected
 
 ";
 
@@ -32,28 +32,30 @@ Try this (orders is a topic, 0 a partition):
   cat orders/by-key/order-4711.jsonl  all records with a key
   cat orders/by-time/last-10m.txt     the last ten minutes of all partitions, in order of time
   grep 4711 orders/*/log              search all partitions
-  grep -r --include=log 4711 .        search all topics; without --include, grep meets each record several times
+  grep -r --include=log 4711 .        search all topics; without --include, grep finds each record several times
+
+Names marked `not listed` don't appear in ls, but work when you open them.
 
 In the root:
   topics.tsv            one line per partition: topic, partition, start offset, end offset, bytes, time of the last batch (UTC).
                         There is no header line. `-` means unknown.  column -t topics.tsv;  sort -nk5 topics.tsv
   topics.jsonl          the same as JSON objects:  jq -s 'map(.bytes) | add' topics.jsonl
-  brokers.tsv           of a live cluster, one line per broker: id, host, port, rack, whether it is the controller, partitions,
-                        those that it leads, those that are out of sync, bytes.  brokers.jsonl has the same as JSON objects
+  brokers.tsv           live clusters only. One line per broker: id, host, port, rack, whether it is the controller, partitions,
+                        partitions that it leads, out-of-sync replicas, bytes.  brokers.jsonl has the same as JSON objects
   groups.tsv            one line per consumer group: group, type, state, members, topics, lag, last commit.
                         topicfs groups SOURCE --summary sorts them by the age of their oldest unread record
   groups.jsonl          the same as JSON objects
   groups/NAME/          not listed: one group, with offsets.tsv, offsets.jsonl, members.tsv, info.json, next.jsonl (the records
-                        that it gets next) and, unless the source is a live cluster, commits.jsonl
+                        that it consumes next) and, unless the source is a live cluster, commits.jsonl
   transactions.tsv      one line per transactional id: id, producer id, epoch, state, start, age in seconds, partitions, whether it hangs, and
-                        the command that ends it then
+                        the command that aborts it if it hangs
   .topicfs/             version, config.yaml (the options in use), problems, builds (indexes being built), metrics (for Prometheus)
   .ignore               makes rg and fd search only `log`, so that they find each record once
 
 In a topic:
   0/ 1/ 2/ ..           its partitions
   info  info.json       partitions, sizes, number of records, configuration
-  groups.tsv            the groups that read the topic, and how far behind they are
+  groups.tsv            the groups that read the topic, and their lag
   all/                  not listed: all partitions merged by time, with log, tail, tail-5.jsonl, follow, by-time/ and by-key/
   log  follow  ..       not listed: the names of all/ work here too
   table.jsonl           not listed: the latest record of each key;  by-time/..2026-11-29/table.jsonl  the same at that time
@@ -63,7 +65,7 @@ In a topic:
 
 In a partition:
   log                   all values, one per line
-  tail                  the last records (option tail_records); grows while it is open
+  tail                  the last records (-o tail_records sets how many); grows while it is open
   head-10  tail-10      not listed: the first and the last ten records, or any other number
   follow                not listed: new records only; reading waits for them:  cat follow.jsonl | jq --unbuffered .value
   table                 not listed: the latest value of each key
@@ -72,18 +74,18 @@ In a partition:
   by-time/2026-11-29/   the records of a day;  by-time/last-10m.jsonl  the last ten minutes
   offsets/latest        one number per file;  offsets/2026-11-29T10:00  the first offset at or after a time
   info  info.json       offsets, sizes, times, codecs
-  problems              damage found so far; an empty file means none
-  suspect.jsonl         not listed: records left out elsewhere because their batch is damaged
+  problems              corruption and other problems found so far; an empty file means none
+  suspect.jsonl         not listed: the records of corrupt batches, which the other files leave out
   by-segment/           the records of each segment
   segments/             the broker's own files, byte for byte
-  dump/                 the same files in the text of kafka-dump-log
+  dump/                 the same files as kafka-dump-log prints them
 
-Files of records have these extensions. They all work by name, also where ls does not show them:
+Files of records have these extensions. They all work by name, even where ls does not show them:
   none, .txt            values, one per line
   .jsonl                JSON objects with key, value, headers, offset and time
   .tsv  .csv            offset, timestamp, key, value; .csv has a header line
   .log                  whole batches: a valid segment
-  .dump                 the text of kafka-dump-log --print-data-log
+  .dump                 the output of kafka-dump-log --print-data-log
 
 by-offset/, by-key/, by-time/ and offsets/ have a README.txt of their own.
 ";
@@ -144,7 +146,7 @@ pub const BY_OFFSET: &str = "\
 Names in this directory work when you open them. They are not listed, because there would be one per record.
 
   12345                 the value of record 12345, its exact bytes
-  12345.json            everything about the record and its batch;  12345.key  its key
+  12345.json            the record and its batch, with all metadata;  12345.key  its key
   12345.txt .jsonl .tsv .csv .log .dump
                         the record in one of the formats of log
   last-1  last-7        the last record; the seventh from the end (one record each)
@@ -170,7 +172,7 @@ take a while. `cat .topicfs/builds` in the root shows the progress. `topicfs ind
 
   order-4711            the latest value of the key order-4711, its exact bytes
   order-4711.jsonl      all records with that key, in order, tombstones too;  also .txt, .tsv, .csv
-  order-4711.json       everything about the latest record;  order-4711.key  the exact bytes of the key
+  order-4711.json       the latest record with all its metadata;  order-4711.key  the exact bytes of the key
   42  {\"id\":1001}       a key that is a long or an int; a key in Avro or Protobuf, in any version of its schema
 
 There is no such file if the key never existed, or if its latest record is a tombstone (.json and .jsonl exist then).
@@ -178,9 +180,9 @@ There is no such file if the key never existed, or if its latest record is a tom
 Some keys need escapes:
   a%2Fb  %C3%A9         %, / and all bytes that are not printable ASCII are written as two hex digits
   %2Ehidden             so is a dot at the start
-  report%2Ejson         and the last dot of a key that ends like a format
-  %                     the empty key. Records without a key are in no file
-  abc%~0123456789abcdef a key with a name of more than 192 bytes: its first characters, then %~ and the first 16 hex digits of its
+  report%2Ejson         so is the last dot of a key that ends with a format's extension
+  %                     the empty key. Records with a null key can't be found here
+  abc%~0123456789abcdef a key whose name is longer than 192 bytes: its first characters, then %~ and the first 16 hex digits of its
                         SHA-256. How many of its first characters you type does not matter
 
 To let ls show the keys, mount with -o by_key.listed=true.
@@ -188,9 +190,9 @@ To let ls show the keys, mount with -o by_key.listed=true.
 
 /// `by-time/README.txt`.
 pub const BY_TIME: &str = "\
-ls shows the days that may have records; in a bucket only with -o listing=full. All other names work when you open them.
+ls shows the days that may have records (for a bucket, only with -o listing=full). All other names work when you open them.
 
-  last-10m.txt          the last ten minutes: w d h m s ms, as in 1h30m
+  last-10m.txt          the last ten minutes; the units are w d h m s ms, as in 1h30m
   last-1h..last-30m.txt from one hour ago to half an hour ago
   10:00..10:05.txt      five minutes of today;  today.txt  yesterday.txt  yesterdayT10:00..10:05.txt
   2026-11-29/           a day: a directory with one file per hour
@@ -201,7 +203,7 @@ ls shows the days that may have records; in a bucket only with -o listing=full. 
   1795391861  1795391861357
                         seconds since 1970 (10 digits), milliseconds (13 digits)
   2026-11-29T10..2026-11-30T11:30.jsonl  2026-11-29T10..11:30.jsonl
-                        a range; the end is not part of it
+                        a range; the end is exclusive
   2026-11-29T10...txt   from then on: the range 2026-11-29T10.. and the extension .txt;  ..2026-11-29.txt  up to then
   2026-11-29T10..+90s.jsonl
                         90 seconds from then on
@@ -215,20 +217,20 @@ grow: they end with the record that was the last one when you opened them.
 
 /// `offsets/README.txt`.
 pub const OFFSETS: &str = "\
-Each file holds one offset, as a broker would tell it to a consumer.
+Each file holds one offset, as a broker would report it to a consumer.
 
   earliest              the log start offset
-  latest                the offset of the next record; below @committed that of the first undecided transaction
-  high-watermark        all replicas had the records below it when the broker last wrote it down
-  last-stable           all transactions below it are decided
+  latest                the offset of the next record; in PARTITION@committed/, the start of the first open transaction
+  high-watermark        the high watermark; in a data directory, as of the broker's last checkpoint
+  last-stable           the last stable offset: all transactions before it are committed or aborted
   max-timestamp         the first record with the largest timestamp
-  epoch-7               where leader epoch 7 ended, or the last epoch before it
+  epoch-7               the end offset of leader epoch 7, or else of the latest earlier epoch
 
 These names are not listed:
   2026-11-29T10:05  last-15m  1795391861  1795391861357
                         the first record at or after a time (10 digits are seconds, 13 are milliseconds)
   12345~7  12345+7  last-7
-                        the seventh record before an offset, after it, from the end
+                        the seventh record before offset 12345; the seventh after it; the seventh from the end
   group-NAME            the offset that a group has committed
 
 A file does not exist if there is no such record. As on a broker, transaction markers and records of aborted transactions count too.

@@ -179,18 +179,18 @@ pub(crate) fn why_unknown(name: &str, spread: &Spread) -> Option<FsError> {
         (Some(refused), _) if refused.error.kind() == ErrorKind::NotAuthorized => {
             let source = io::Error::new(
                 io::ErrorKind::PermissionDenied,
-                "not allowed: the user lacks the right DESCRIBE for it",
+                "not authorized: the user needs the DESCRIBE ACL on this group",
             );
             return Some(FsError::Source { path: format!("group {name}"), source });
         }
         (Some(failed), _) => failed.error.to_string(),
         (None, Some(partition)) => {
-            format!("partition {partition} of {OFFSETS_TOPIC} would have it, and can't be read here")
+            format!("it belongs to partition {partition} of {OFFSETS_TOPIC}, which can't be read here")
         }
         _ if spread.count.is_none() => {
-            format!("a part of {OFFSETS_TOPIC} can't be read here, and nothing says which groups it has")
+            format!("a part of {OFFSETS_TOPIC} can't be read here, and may hold this group")
         }
-        _ => format!("damage in {OFFSETS_TOPIC}-{} may hide it", spread.damaged_for(name)?),
+        _ => format!("corrupt data in {OFFSETS_TOPIC}-{} may hide it", spread.damaged_for(name)?),
     };
     Some(FsError::Unknown { reason: format!("group {name} is not known: {cause}") })
 }

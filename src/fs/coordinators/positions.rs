@@ -91,7 +91,7 @@ fn read_next(snapshot: &Snapshot, position: Offset, end: Offset) -> Result<Next,
     let is_between = |offset: Offset| (position..reached).contains(&offset);
     Ok(match snapshot.problems.met().into_iter().find(|problem| problem.offset.is_some_and(is_between)) {
         Some(damage) => Next::Unknown(
-            format!("{} is damaged at position {}: {}", damage.file.display(), damage.position, damage.cause)
+            format!("{} is corrupt at position {}: {}", damage.file.display(), damage.position, damage.cause)
                 .into(),
         ),
         None => found.unwrap_or(Next::Nothing),

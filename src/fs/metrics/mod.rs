@@ -200,7 +200,7 @@ fn add_problems(fs: &Fs, text: &mut Exposition) {
     for (_, view) in fs.views.all() {
         view.problems.count(&mut counts);
     }
-    let mut problems = text.gauge("topicfs_problems", "Damage and oddities found while reading.");
+    let mut problems = text.gauge("topicfs_problems", "Corruption and other problems found while reading.");
     for (kind, count) in counts {
         problems.add(&[("kind", kind.name()), ("severity", kind.severity().name())], count);
     }

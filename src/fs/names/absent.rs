@@ -30,9 +30,9 @@ impl Fs {
                 lacks(OFFSETS_TOPIC, "groups")
             }
             (Node::Coordinator(CoordinatorNode::Group(_)), answers::COMMITS) => {
-                "a live cluster tells only the last commits".to_owned()
+                "a live cluster reports only the latest commits, not their history".to_owned()
             }
-            (Node::Root | Node::Control, "brokers.tsv" | "brokers.jsonl") => "only a live cluster tells its brokers".to_owned(),
+            (Node::Root | Node::Control, "brokers.tsv" | "brokers.jsonl") => "brokers are listed only for a live cluster".to_owned(),
             (Node::Of(_, Item::Times(_)) | Node::OfAll(_, AllItem::ByTime | AllItem::Times { .. }), _)
                 if table::format_of(&call, names.last()?).is_some() =>
             {
@@ -55,7 +55,7 @@ impl Fs {
                         format!("the log begins at offset {start}{}", history.unwrap_or_default())
                     }
                     (_, end) if offset >= end => format!("the log ends before offset {end}"),
-                    _ => "this offset has no visible record: it is a transaction's marker, or was compacted, aborted or damaged".to_owned(),
+                    _ => "this offset has no visible record: it is a transaction marker, or its record is compacted away, aborted or corrupt".to_owned(),
                 }
             }
             _ => return None,
@@ -76,7 +76,7 @@ impl Fs {
                 format!("there is no transactional id{hidden}, and no open transaction")
             }
             CoordinatorNode::OfGroup(_, GroupFile::Members) => "the group has no members".to_owned(),
-            CoordinatorNode::OfGroup(_, GroupFile::Next) => "no record waits for the group".to_owned(),
+            CoordinatorNode::OfGroup(_, GroupFile::Next) => "the group has no unread records".to_owned(),
             CoordinatorNode::OfGroup(_, GroupFile::Commits) => {
                 "the log has no commit of the group".to_owned()
             }

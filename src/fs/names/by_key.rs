@@ -139,7 +139,7 @@ fn name_survivor(
         |snapshot: &Snapshot| format!("{}/{}", snapshot.partition.name.topic, snapshot.partition.label);
     let own = path(snapshot);
     let mut text = format!(
-        "a key has a tombstone in {}, but its value lives on in {own}/by-offset/{offset}",
+        "a key has a tombstone in {}, but still has a value in {own}/by-offset/{offset}",
         path(deleted_in)
     );
     if stored.len() <= MAX_QUOTED_BYTES {

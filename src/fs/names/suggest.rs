@@ -51,7 +51,7 @@ fn in_earlier_run(fs: &Fs, names: &[&str]) -> Option<String> {
     let run = fs.source.backup()?;
     let topic = names.first().filter(|topic| !run.topics.current.contains_key(**topic))?;
     let former = run.topics.former.iter().rfind(|former| former.name == *topic)?;
-    Some(format!("its last state is in the SOURCE {}", run.runs.address_of(former.last_run.number)))
+    Some(format!("to read its last state, use {} as SOURCE", run.runs.address_of(former.last_run.number)))
 }
 
 /// Names the history of a backup, which may have a record or a period that one run lacks.

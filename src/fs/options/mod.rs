@@ -206,7 +206,7 @@ impl Options {
         if let Some(Err(error)) =
             self.cache_dir.as_deref().map(|directory| contents::expire(directory, self.cache_age))
         {
-            tracing::warn!("the cache keeps records beyond cache_age: {error}");
+            tracing::warn!("can't delete cached records that are older than cache_age: {error}");
         }
     }
 

@@ -61,7 +61,7 @@ pub struct UnreadableConfig {
 impl fmt::Display for UnreadableConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, row: ConfigRow { value, source } } = self;
-        write!(f, "{name} can't be {value:?} ({}): ignored", source.name())
+        write!(f, "{name} has the invalid value {value:?} ({}): ignored", source.name())
     }
 }
 

@@ -430,7 +430,7 @@ impl RenderedBlocks {
             match Spool::set_aside(&self.files, &buffer) {
                 Ok(file) => block.set(BlockState::InFile(Arc::new(file))),
                 Err(error) => {
-                    tracing::debug!(%error, "a large block is made again for its next reader");
+                    tracing::debug!(%error, "a large block is rendered again for its next reader");
                     self.blocks.lock().forget(&key);
                 }
             }

@@ -137,7 +137,7 @@ impl<W: Write> ArrowStream<W> {
                 .ok_or_else(|| Misfit::new("it has a field twice, or is larger than 2 GiB"));
         }
         let text = std::str::from_utf8(bytes)
-            .map_err(|_| Misfit::new("it fits no schema, and is no text in UTF-8"))?;
+            .map_err(|_| Misfit::new("it matches no schema, and is not valid UTF-8"))?;
         if form == Form::Stored && matches!(column.of, ColumnType::Text | ColumnType::Json) {
             let doubt = Doubt::BinaryNumber(part);
             let is_suspect = bytes.first() == Some(&0) && !self.reported.contains(&doubt);
@@ -155,7 +155,7 @@ impl<W: Write> ArrowStream<W> {
         if micros.is_none() && !std::mem::replace(&mut self.has_dropped_time, true) {
             let ms = head.timestamp_ms;
             tracing::warn!(
-                "{}: a column has no room for the timestamp {ms}, so such timestamps are null",
+                "{}: the timestamp {ms} ms is out of range for the column, so such timestamps are null",
                 path_of(row)
             );
         }

@@ -105,7 +105,7 @@ impl Expectation {
         let path: String = self.path.iter().map(step).collect();
         match (&self.expected, self.path.len()) {
             (Expected::Seconds | Expected::Text, _) if is_timestamp(&self.path) => {
-                ".timestamp has milliseconds, and is compared with seconds or a text; --from last-1h and --to 2026-11-28T10:05 choose by time".to_owned()
+                ".timestamp is in milliseconds, but is compared with seconds or a text; --from last-1h and --to 2026-11-28T10:05 choose by time".to_owned()
             }
             (Expected::Seconds, _) => format!(
                 "{path} is compared with seconds, but no record has seconds there; ({path} / 1000) converts milliseconds, and (now | todate) is a text"

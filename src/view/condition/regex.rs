@@ -28,12 +28,15 @@ impl<'a> Search<'a> {
                 b'x' => "(?x)",
                 b'p' => "(?s)",
                 b'g' | b'n' | b's' => "",
-                _ => return Err(Error::str("the flags of an expression are g, i, n, p, s and x")),
+                _ => return Err(Error::str("the flags of a regular expression are g, i, n, p, s and x")),
             };
         }
         source += &String::from_utf8_lossy(text_of(pattern)?);
-        let invalid =
-            || Error::str(format_args!("{pattern} is no regular expression as for ripgrep, or is too large"));
+        let invalid = || {
+            Error::str(format_args!(
+                "{pattern} is not a valid regular expression in ripgrep's syntax, or is too large"
+            ))
+        };
         Ok(Self { text: text_of(text)?, regex: compiled(source).ok_or_else(invalid)?, flags })
     }
 }

@@ -315,7 +315,7 @@ impl Snapshot {
                 },
                 Err(Failure::Index(error)) => {
                     let partition = &self.partition.name;
-                    tracing::warn!(%partition, %error, "the index by key is built again");
+                    tracing::warn!(%partition, %error, "rebuilding the key index");
                     index.reset();
                     keys::index_error(&self.partition, error).into()
                 }

@@ -3,7 +3,8 @@
 use crate::log::gap::{Cause, Gap};
 use crate::view::records::partition_view::PartitionView;
 
-const MIXED: &str = "another broker has taken over a compacted partition since some of its records were fetched. Each replica compacts by itself, so a deleted key may still show a value. Close the topic's files, and read again";
+const MIXED: &str = "the leader of a compacted partition has changed since some of its records were fetched. Each replica compacts \
+    independently, so a deleted key may still show a value. Close the topic's files, and read again";
 
 impl PartitionView {
     /// Gives one warning for the topic. One replica may have removed the tombstone of a value that the other still has.

@@ -25,7 +25,7 @@ impl Snapshot {
             return Ok(lost_start.into_iter().chain(self.gaps_in(self.start()?..offset)?).collect());
         };
         let earlier = self.first_fault_before(time, previous)?.map(|place| {
-            let text = "records are missing or damaged before the start time. They matter if timestamps are out of order";
+            let text = "records are missing or corrupt before the start time. They matter if timestamps are out of order";
             Gap::at(&place, Cause::Unexplained, text)
         });
         let mut gaps = Vec::from_iter(earlier.into_iter().chain(self.unsearched_uploads(time)?));
@@ -35,7 +35,7 @@ impl Snapshot {
 
     /// The warning names only the topic, so that it is given once for a thousand partitions.
     pub(crate) fn unsearched_uploads(&self, time: Timestamp) -> Result<Option<Gap>, LogError> {
-        const TEXT: &str = "segments that were uploaded over an hour before the wanted time were not searched for it. They matter if \
+        const TEXT: &str = "segments that were uploaded over an hour before the requested time were not searched. They matter if \
             timestamps are in the future; -o by_time=exact searches them";
         let topic = self.partition.name.topic.as_ref();
         Ok(self.unsearched_below(time)?.map(|_| Gap::at(topic, Cause::Unexplained, TEXT)))

@@ -124,10 +124,10 @@ pub struct Formats {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name has invalid characters or is too long.
-    #[error("a name of a format is a letter and up to {} letters, digits, `_` and `-`", MAX_NAME - 1)]
+    #[error("a format's name must be a letter followed by up to {} letters, digits, `_` and `-`", MAX_NAME - 1)]
     Shape,
     /// The name has another meaning.
-    #[error("`{0}` is a format of topicfs itself")]
+    #[error("`{0}` is reserved by topicfs; choose another name")]
     Reserved(String),
     /// Another template has this name.
     #[error("`{0}` is set twice")]

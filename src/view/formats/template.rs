@@ -67,33 +67,33 @@ pub(super) enum Token {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// The template is empty.
-    #[error("it is empty")]
+    #[error("the format string is empty")]
     Empty,
     /// The template is longer than [`MAX_LEN`].
-    #[error("it has {len} bytes, at most {MAX_LEN} are possible")]
+    #[error("the format string has {len} bytes; the limit is {MAX_LEN}")]
     TooLong {
         /// The length in bytes.
         len: usize,
     },
     /// The template has more than [`MAX_FIELDS`] fields.
-    #[error("it has more than {MAX_FIELDS} fields")]
+    #[error("the format string has more than {MAX_FIELDS} fields")]
     TooManyFields,
     /// The template has more than [`MAX_PAYLOADS`] of the fields `%k`, `%s` and `%h`.
-    #[error("it has more than {MAX_PAYLOADS} of %k, %s and %h")]
+    #[error("the format string has more than {MAX_PAYLOADS} of %k, %s and %h")]
     TooManyPayloads,
     /// The template ends in the middle of a field.
-    #[error("a `%` at its end begins nothing; `%%` is a percent sign")]
+    #[error("the format string ends with a lone `%`; write `%%` for a percent sign")]
     CutField,
     /// There is no field with this name.
-    #[error("`%{0}` is no field; there are {FIELDS}")]
+    #[error("`%{0}` is not a field; the fields are {FIELDS}")]
     UnknownField(String),
     /// `\x` isn't followed by a digit from 0 to 9.
     #[error(
-        "after `\\x` comes a digit from 0 to 9, as in `\\x0ff`; kcat would not take it for a byte otherwise"
+        "`\\x` must be followed by a digit from 0 to 9, as in `\\x0ff`; otherwise kcat would not read it as a byte"
     )]
     NoDigit,
     /// The number in an escape is larger than 255.
-    #[error("`\\{0}` is more than a byte, and all digits belong to it")]
+    #[error("`\\{0}` is too large for a byte; the escape includes all the digits that follow it")]
     NoByte(String),
 }
 

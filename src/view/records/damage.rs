@@ -119,8 +119,11 @@ impl Problems {
     pub(super) fn note(&self, problem: &Problem) {
         // A broker may have preallocated the zeros. If they stand for records, the lost end is a gap of its own.
         if self.keep(problem) && problem.kind != Kind::ZeroTail {
-            let what =
-                if problem.kind == Kind::TooLarge { "a batch is left out" } else { "damage in the source" };
+            let what = if problem.kind == Kind::TooLarge {
+                "a batch is left out"
+            } else {
+                "corrupt data in the source"
+            };
             tracing::warn!(
                 file = %problem.file.display(), position = %problem.position, len = problem.len,
                 kind = problem.kind.name(), cause = problem.cause, "{what}"

@@ -89,8 +89,8 @@ impl Snapshot {
 
     /// Warns if the offsets before `limit` go past records that a cut hides. A reader who remembers an offset would never get those.
     pub(crate) fn passed_cut(&self, limit: Offset) -> Result<Option<Gap>, LogError> {
-        const TEXT: &str = "the run's cut hides unfinished transactions, which a later run may have at offsets before this end. \
-            To go on from here later, use --bookmark or -o nocut";
+        const TEXT: &str = "this backup run hides unfinished transactions, and a later run may show their records before this end offset. \
+            To resume from here later, use --bookmark or -o nocut";
         let Some(first) = self.transactions().and_then(|outcomes| outcomes.first_of_cut()) else {
             return Ok(None);
         };
@@ -117,7 +117,7 @@ impl Snapshot {
         }
         for (gap, offsets) in self.transactions().iter().flat_map(|outcomes| outcomes.in_doubt()) {
             let text = format!(
-                "transactions from offset {} on don't count as committed, since their markers may be lost at offset {gap}",
+                "transactions from offset {} onward don't count as committed, since their markers may be lost at offset {gap}",
                 offsets.start
             );
             if offsets.end > self.start()? {
@@ -168,7 +168,7 @@ impl Snapshot {
     pub(crate) fn deleted_start(&self, from: Offset) -> Result<Option<Gap>, LogError> {
         // Offset 0 is the usual way to say `earliest`.
         let is_deleted = Offset(0) < from && from < self.start()?;
-        let text = "the first wanted offset is deleted in some partitions, so these are read from their log start offsets";
+        let text = "the requested start offset is deleted in some partitions, so these are read from their log start offsets";
         Ok(is_deleted.then(|| Gap::at(self.partition.name.topic.as_ref(), Cause::Unexplained, text)))
     }
 

@@ -90,7 +90,9 @@ impl Table {
             }
         }
         let Some(lane) = lanes.clone().find(|lane| findings[*lane].needs_later_end) else { return Ok(()) };
-        let text = format!("compaction has overtaken {MAX_PASSES} readings, so the table may lack keys");
+        let text = format!(
+            "compaction removed records during each of {MAX_PASSES} passes over the log, so the table may lack keys"
+        );
         obey(view(lane), Cause::Unexplained, text)
     }
 }

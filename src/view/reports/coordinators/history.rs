@@ -66,7 +66,7 @@ pub(crate) fn commits_jsonl(snapshot: &Snapshot, group: &[u8]) -> Result<Vec<u8>
             name.topic, name.partition
         )
     });
-    let damage = (!snapshot.problems.is_empty()).then(|| format!("damage in {name} may hide commits"));
+    let damage = (!snapshot.problems.is_empty()).then(|| format!("corrupt data in {name} may hide commits"));
     for unknown in earlier.into_iter().chain(damage) {
         push_json_line(&CommitLine { unknown: Some(unknown), ..CommitLine::default() }, &mut out);
     }

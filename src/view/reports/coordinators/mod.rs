@@ -66,11 +66,14 @@ pub fn gaps(names: &str, topic: &str, spread: &Spread) -> Vec<String> {
             ranges(&spread.missing)
         )),
         None => Some(format!(
-            "{names} may be missing: a part of {topic} can't be read here, and nothing says which."
+            "{names} may be missing: a part of {topic} can't be read here, and it is unknown which part."
         )),
     };
     let damaged = (!spread.damaged.is_empty()).then(|| {
-        format!("Damage may hide newer records in these partitions of {topic}: {}.", ranges(&spread.damaged))
+        format!(
+            "Corrupt data may hide newer records in these partitions of {topic}: {}.",
+            ranges(&spread.damaged)
+        )
     });
     let undescribed = spread.undescribed.first().map(|first| {
         let others = match spread.undescribed.len() - 1 {

@@ -76,10 +76,12 @@ impl GroupPartition {
     pub(crate) fn position(&self) -> Result<Offset, Next> {
         let unknown = |cause: &str| Err(Next::Unknown(cause.into()));
         let Some((start, end)) = self.ends.start.zip(self.ends.end) else {
-            return unknown("the source lacks the partition, or can't tell its end");
+            return unknown("the partition is not in the source, or its log end offset is unknown");
         };
         match self.offset.unwrap_or(start).max(start) {
-            position if position > end => unknown("the committed offset lies behind the end of the log"),
+            position if position > end => {
+                unknown(&format!("the committed offset {position} is past the log end offset ({end})"))
+            }
             position if position == end || self.lag == Some(0) => Err(Next::Nothing),
             position => Ok(Offset(position)),
         }
@@ -201,7 +203,7 @@ fn next_of(lag: &GroupLag, one: &GroupPartition, known: &NextRecords) -> Next {
     let (GroupType::Share, Next::Record(offset, _)) = (lag.group.kind, &next) else { return next };
     match lag.group.finished_in(&one.name()) {
         None => {
-            Next::Unknown("the share group has not started here, or its state is missing or damaged".into())
+            Next::Unknown("the share group has not started here, or its state is missing or corrupt".into())
         }
         Some(finished) if finished.iter().any(|range| range.contains(&offset.0)) => Next::Unknown(
             format!("the share group has finished record {offset}; later ones were not read").into(),

@@ -204,7 +204,7 @@ fn how_to_measure(snapshot: &Snapshot) -> Result<String, LogError> {
         Isolation::ReadUncommitted => "",
         Isolation::ReadCommitted => " -o isolation=read_committed",
     };
-    Ok(format!("topicfs index{option} measures the log, up to a segment that is damaged or still grows"))
+    Ok(format!("topicfs index{option} measures the log, up to a segment that is corrupt or still growing"))
 }
 
 /// Renders an `info.json`.
