@@ -142,7 +142,7 @@ pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         let time = columns::cell(iso(former.last_run.time_ms.0));
         let source = store.root.join(shown_run(former.last_run.number));
         eprintln!(
-            "the last state of the former topic {} is of {time}, in the SOURCE {}",
+            "the last state of the former topic {} is from {time}, in the SOURCE {}",
             former.name,
             source.display()
         );
@@ -179,16 +179,16 @@ fn print_plan(args: &BackupArgs, plan: &Plan) {
         return result_bytes(format!("{line}\n"));
     }
     let mut text = format!(
-        "kept runs:    {}\nremoved runs: {}\ndeleted:      {}, {}\n",
+        "kept runs:    {}\nremoved runs: {}\ndeleted:      {} ({})\n",
         numbers(&plan.kept_runs()),
         numbers(&plan.removed_runs()),
         counted(plan.due.count(), "file"),
-        human(plan.due.bytes())
+        with_unit(plan.due.bytes())
     );
     if plan.waiting_bytes > 0 {
         text += &format!(
             "waiting:      {}, until the grace period is over. --grace 0s deletes them at once\n",
-            human(plan.waiting_bytes)
+            with_unit(plan.waiting_bytes)
         );
     }
     result_bytes(text);
@@ -197,7 +197,7 @@ fn print_plan(args: &BackupArgs, plan: &Plan) {
 fn report_spared(kept: &Kept) {
     if !kept.spared.is_empty() {
         eprintln!(
-            "topicfs: these old runs stay, as the newest complete one or for the last readable state of a partition: {}",
+            "topicfs: these old runs stay, because each is the newest complete run or has the last readable state of a partition: {}",
             numbers(&kept.spared)
         );
     }
@@ -251,7 +251,7 @@ fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<(Store, Access)>
         );
     }
     let is_directory = !place.is_empty() && !place.contains(":/") && !store.root.is_file();
-    ensure!(store.remote.is_some() || is_directory, "a backup lies in a directory or at s3://BUCKET/PREFIX");
+    ensure!(store.remote.is_some() || is_directory, "a backup must be a directory or s3://BUCKET/PREFIX");
     if let Some(algorithm) = args.sse.clone() {
         let remote = store.remote.as_mut().context("--sse needs a bucket as DESTINATION")?;
         remote.encryption = Some(Encryption { algorithm, kms_key: args.sse_kms_key_id.clone() });
@@ -272,7 +272,11 @@ fn check_apart(source: &Fs, store: &Store) -> anyhow::Result<()> {
         .source
         .backup()
         .is_some_and(|run| files::real(&run.runs.store.root) == files::real(&store.root));
-    ensure!(!is_inside && !is_same, "{}: a backup can't lie in its source", store.root.display());
+    ensure!(
+        !is_inside && !is_same,
+        "{}: a backup can't be inside its source; choose another DESTINATION",
+        store.root.display()
+    );
     Ok(())
 }
 

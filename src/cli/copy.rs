@@ -116,13 +116,13 @@ fn report(state: &State, time: Duration) {
     let foreign = state.foreign_records();
     if foreign > 0 {
         eprintln!(
-            "topicfs: others have written {} between those of the copy, or a broker has stored a delayed batch twice",
+            "topicfs: other producers have written {} between those of the copy, or a broker has stored a delayed batch twice",
             counted(foreign, "record")
         );
     }
     let offsets = match state.keeps_offsets() {
         true => "",
-        false => ". Offsets differ in the copy, so those of consumer groups don't apply to it",
+        false => ". Offsets differ in the copy, so the offsets of consumer groups don't apply to it",
     };
     eprintln!(
         "copied {} of {} in {:.1} s{offsets}",

@@ -181,16 +181,21 @@ fn text_of(name: &str, compared: &Comparison, specs: [&str; 2], paths: &[String;
         }
         if !copy.lacking_in_other.is_empty() {
             let lacking = count(&copy.lacking_in_other);
-            let _ = writeln!(text, "  missing in {other}, by compaction, deletion or damage: {lacking}");
+            let _ = writeln!(text, "  missing in {other}, by compaction, deletion or corruption: {lacking}");
         }
         if !copy.in_front_of_other.is_empty() {
-            let _ = writeln!(text, "  in front of the start of {other}: {}", count(&copy.in_front_of_other));
+            let _ = writeln!(
+                text,
+                "  before the log start offset of {other}: {}",
+                count(&copy.in_front_of_other)
+            );
         }
         if copy.damaged > 0 {
             let _ = writeln!(
                 text,
-                "  {own} is damaged in {} places: see topicfs verify {}",
-                copy.damaged, specs[which]
+                "  {own} is corrupt in {}: see topicfs verify {}",
+                counted(copy.damaged, "place"),
+                specs[which]
             );
         }
     }
@@ -209,7 +214,10 @@ fn text_of(name: &str, compared: &Comparison, specs: [&str; 2], paths: &[String;
             let _ = writeln!(text, "  if {leader} leads: {cut}");
             if let Some(offset) = compared.hidden_from(predicted) {
                 let command = format!("topicfs truncate {} {name} --to {offset}", specs[which]);
-                let _ = writeln!(text, "    too little, since epochs don't tell that they part: {command}");
+                let _ = writeln!(
+                    text,
+                    "    not enough, since the leader epochs don't show the divergence: {command}"
+                );
             }
         }
     }
@@ -220,12 +228,12 @@ fn headline(compared: &Comparison) -> String {
     let [a, b] = &compared.copies;
     match &compared.divergence {
         Some(Divergence { offset, epochs: [Some(one), Some(other)] }) => {
-            format!("they part at {offset}: epoch {} in A, {} in B", one.0, other.0)
+            format!("they diverge at offset {offset}: epoch {} in A, {} in B", one.0, other.0)
         }
         Some(Divergence { .. }) if b.end <= a.end => format!("B ends at {}, A at {}", b.end, a.end),
         Some(Divergence { .. }) => format!("A ends at {}, B at {}", a.end, b.end),
         None if compared.are_equal() => format!("the same: {}", count(&compared.same)),
-        None => "they don't part, but records are missing".to_owned(),
+        None => "they don't diverge, but records are missing".to_owned(),
     }
 }
 
@@ -260,10 +268,10 @@ fn cut(name: &str, copy: &Copy, predicted: &PredictedTruncation) -> String {
         let _ = write!(text, "; asks for epoch {epoch}, the answer is epoch {answer} to {}", asked.end);
     }
     if predicted.queries.is_empty() {
-        text.push_str("; it knows no epochs, so its high watermark decides");
+        text.push_str("; it has no leader epochs, so its high watermark decides");
     }
     if let Some(start) = predicted.begins_at {
-        let _ = write!(text, "; then it begins anew at {start}, where the leader's log starts");
+        let _ = write!(text, "; then it starts again at {start}, where the leader's log starts");
     }
     text
 }

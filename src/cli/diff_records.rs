@@ -36,7 +36,7 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[Arc<Fs>; 2]) -> any
     });
     if !of_services.is_empty() {
         let names = Vec::from_iter(of_services).join(", ");
-        eprintln!("topicfs: a service's own topics are compared only if they are named: {names}");
+        eprintln!("topicfs: a service's internal topics are compared only if you name them: {names}");
     }
     let advice = |name: &str| sources.iter().find_map(|fs| fs.source.rescue_advice(name));
     named.check(a.values().chain(b.values()).map(|partition| &partition.name), advice)?;

@@ -61,7 +61,7 @@ pub(super) fn advise(
                 "the runs up to run {last} may have older records of {}. The backup can't tell whether they have simply expired",
                 some_of(&topics)
             ),
-            effect: "If you miss records, restore their topic from all runs, under another name, as in".to_owned(),
+            effect: "If you miss records, restore their topic from all runs, under another name, for example".to_owned(),
             command: typed.beside(HISTORY, &topics[..1]),
         });
     }
@@ -83,7 +83,7 @@ pub(super) fn print(all: &[Advice]) {
         }
     }
     if unprinted > 0 {
-        println!("--json also names {} with records that this one lacks", counted(unprinted, "older run"));
+        println!("--json also lists {} with records that this one lacks", counted(unprinted, "older run"));
     }
 }
 

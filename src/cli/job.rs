@@ -65,7 +65,7 @@ impl Interruption {
 }
 
 fn end_by(signal: i32) -> ! {
-    eprintln!("topicfs: interrupted; the same command with --resume goes on");
+    eprintln!("topicfs: interrupted; the same command with --resume continues");
     sys::end_by(signal)
 }
 
@@ -82,7 +82,7 @@ pub(super) fn load_sides(
     let has_login = options.command_config.is_some() || !options.client_properties.is_empty();
     ensure!(
         !(has_login && spec != source.0 && names_cluster(&spec) && names_cluster(&source.0)),
-        "-X and --command-config would apply to both clusters; name a client's file as SOURCE and as DESTINATION"
+        "-X and --command-config would apply to both clusters; pass a client.properties file as SOURCE and another as DESTINATION"
     );
     Ok([source, (spec, config)])
 }

@@ -25,6 +25,7 @@ use crate::jobs::restore::configs::listed;
 use crate::jobs::restore::execution::Outcome;
 use crate::jobs::restore::plan::{Plan, Request, Restore, Stage, Step, TopicPlan};
 use crate::jobs::selection::{Selection, some_of};
+use crate::log::backup::manifest::Verdict;
 use crate::mount::sys;
 use crate::reader::opening::open_uncached;
 use crate::view::formats::record_json::iso;
@@ -214,7 +215,7 @@ fn print_plan(plan: &Plan, args: &RestoreArgs) {
         }
         if extent.older_left_out > 0 {
             println!(
-                "{name}: --to leaves out {} behind a newer one",
+                "{name}: --to leaves out {} stored after a newer one",
                 counted(extent.older_left_out, "older record")
             );
         }
@@ -265,8 +266,8 @@ fn print_offsets(plan: &Plan, request: &Request) {
         let bytes = plan.topics.iter().map(|topic| topic.filling.bytes).fold(0, u64::saturating_add);
         println!("partitions without gaps keep all their offsets");
         println!(
-            "filling takes {}, {} of traffic to each replica, and about {} s of the brokers' processors",
-            counted(count, "filler"),
+            "filling takes {} (written to skip offsets, then deleted), {} of traffic to each replica, and about {} s of broker CPU time",
+            counted(count, "filler record"),
             with_unit(bytes),
             count.div_ceil(FILLERS_PER_SECOND)
         );
@@ -276,7 +277,8 @@ fn print_offsets(plan: &Plan, request: &Request) {
 fn print_unread(plan: &Plan) {
     if let bytes @ 1.. = plan.topics.iter().map(|topic| topic.extent.unread_bytes).sum() {
         println!(
-            "the plan has not read {} of segments, which the backup describes. The load reports corrupt ones, and --scan finds them now",
+            "the plan has not read {} of segments, and relies on the backup's metadata for them. The load \
+             reports corrupt ones, and --scan finds them now",
             with_unit(bytes)
         );
     }
@@ -289,5 +291,8 @@ fn print_transactions(plan: &Plan) {
             counted(extent.cut_records, "record")
         );
     }
-    println!("transactions: {}", plan.verdict);
+    match &plan.verdict {
+        Verdict::Unknown { reason } => println!("transaction consistency not guaranteed: {reason}"),
+        verdict @ Verdict::Consistent { .. } => println!("transactions: {verdict}"),
+    }
 }

@@ -50,8 +50,8 @@ pub(super) fn read(fs: &Fs) -> GroupOffsets {
     }
     if cluster.may_hide_groups() {
         offsets.warnings.push(
-            "groups for which the user lacks the right DESCRIBE are left out, and brokers hide their names. \
-             A coordinator that fails or changes may hide a new group too"
+            "groups for which the user lacks the ACL DESCRIBE are left out, and brokers hide their names. A \
+             coordinator that fails or changes may hide a new group too"
                 .to_owned(),
         );
         offsets.may_lack_groups = true;
@@ -68,7 +68,7 @@ fn read_once(fs: &Fs) -> GroupOffsets {
                 .undescribed
                 .extract_if(.., |group| group.error.kind() == ErrorKind::NotAuthorized);
             let denied: BTreeSet<_> = denied.map(|group| group.name).collect();
-            offsets.warn_of(denied.iter(), "the user lacks the right DESCRIBE for these groups");
+            offsets.warn_of(denied.iter(), "the user lacks the ACL DESCRIBE for these groups");
             let shared = groups.found.iter().filter(|group| group.kind == GroupType::Share);
             offsets.warn_of(shared.map(|group| &group.name), "share groups are left out");
             offsets.faults = gaps("Groups", OFFSETS_TOPIC, &groups.spread);

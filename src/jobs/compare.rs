@@ -146,7 +146,7 @@ fn plan_again<'a>(
     let descriptions = describe(fs, &topics).all;
     let cleanups: HashMap<_, _> = topics.into_iter().zip(descriptions.iter().map(Cleanup::of)).collect();
     if fs.source.services().brokers.is_some() && cleanups.values().any(Option::is_none) {
-        observer.warn("without the right DESCRIBE_CONFIGS, retention and compaction look like a difference");
+        observer.warn("without the ACL DESCRIBE_CONFIGS, retention and compaction look like a difference");
     }
     let mut plans = Vec::new();
     for planned in plan::plan_anew(fs, &wanted) {

@@ -72,7 +72,7 @@ impl LazySource {
 /// Refuses the name of a topic that can't be written to.
 pub(crate) fn check_topic(topic: &str) -> anyhow::Result<()> {
     if names::INTERNAL_TOPICS.contains(&topic) {
-        bail!("{topic}: an internal topic, whose records are Kafka's own");
+        bail!("{topic} is an internal topic, which only Kafka may write to");
     }
     Ok(topics::check_name(topic, [].into_iter())?)
 }
@@ -205,7 +205,8 @@ impl<'a> Destination<'a> {
         }
         if cluster_of(directory).is_some() && !self.config.options.allow_cluster_topics {
             bail!(
-                "a cluster's directory, whose metadata wouldn't know a new partition; -o allow_cluster_topics makes it"
+                "can't create the topic in a cluster's data directory: the broker would treat it as stray. \
+                 Use an empty directory, or force it with -o allow_cluster_topics"
             );
         }
         topics::check_name(new.name, self.all_partitions()?.iter().map(|(name, _)| &*name.topic))?;

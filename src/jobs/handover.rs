@@ -120,7 +120,7 @@ fn add_answer(groups: &mut GroupOffsets, name: &str, answer: Result<Vec<Committe
         Err(error) if error.kind() == ErrorKind::NotAuthorized => {
             groups.may_lack_groups = true;
             groups.warnings.push(format!(
-                "the group {name} keeps its earlier offsets: the user lacks the right DESCRIBE for it"
+                "the group {name} keeps its earlier offsets: the user lacks the ACL DESCRIBE for it"
             ));
         }
         Err(error) => groups

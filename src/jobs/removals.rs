@@ -104,9 +104,9 @@ fn horizon(Plan { snapshot, offsets, .. }: &Plan, cleanup: Cleanup) -> anyhow::R
 fn assumption(plan: &Plan, cleanup: Cleanup) -> Option<Gap> {
     let partition = &plan.snapshot.partition;
     let limit = if cleanup.retention_bytes.is_some() && partition.stored_bytes(0).is_none() {
-        "retention.bytes is taken as reached, since the size needs the right DESCRIBE on the cluster"
+        "retention.bytes is assumed to be reached, since the size needs the ACL DESCRIBE on the cluster"
     } else {
-        cleanup.is_time_assumed.then_some("retention.ms is not known, and is taken as seven days")?
+        cleanup.is_time_assumed.then_some("retention.ms is not known, and is assumed to be seven days")?
     };
     let text = format!("{limit}. So the first records may be missing for another reason");
     Some(Gap::at(partition.name.topic.as_ref(), Cause::Unexplained, text))

@@ -41,7 +41,7 @@ impl Selection {
         for name in named {
             ensure!(
                 !INTERNAL_TOPICS.contains(&name.as_str()),
-                "{name}: an internal topic, whose records are Kafka's own"
+                "{name} is an internal topic of Kafka, which is never backed up or restored as a topic"
             );
         }
         let matcher = |text: &String| {

@@ -16,10 +16,10 @@ impl DraftRun<'_> {
                 return acls.map(|acls| self.write_acls(&acls, earlier)).transpose();
             }
             Some(Err(error)) if error.kind() == ErrorKind::NotAuthorized => {
-                "the user lacks the right DESCRIBE on the cluster".to_owned()
+                "the user lacks the ACL DESCRIBE on the cluster".to_owned()
             }
             Some(Err(error)) if error.kind() != ErrorKind::Unsupported => error.to_string(),
-            _ if earlier.is_some() => "the source doesn't tell them".to_owned(),
+            _ if earlier.is_some() => "the source doesn't report them".to_owned(),
             _ => return Ok(None),
         };
         let effect = if earlier.is_some() { "are those of an earlier run" } else { "are not saved" };

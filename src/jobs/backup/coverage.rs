@@ -40,8 +40,9 @@ impl DraftRun<'_> {
         if groups.is_empty() || self.topics.group_warnings.is_empty() {
             return Ok(());
         }
-        let hidden =
-            cluster.hidden_groups(&Vec::from_iter(groups)).context("checking the rights on the groups")?;
+        let hidden = cluster
+            .hidden_groups(&Vec::from_iter(groups))
+            .context("checking the permissions on the groups")?;
         let hidden: BTreeSet<_> = hidden.iter().map(String::as_str).collect();
         for name in topics {
             let topic = self.topics.current.entry(name.clone()).or_default();
@@ -49,7 +50,7 @@ impl DraftRun<'_> {
         }
         ensure!(
             hidden.is_empty(),
-            "the user lacks the right DESCRIBE on these groups: {}",
+            "the user lacks the ACL DESCRIBE on these groups: {}",
             some_of(&Vec::from_iter(hidden))
         );
         Ok(())
@@ -61,7 +62,7 @@ impl DraftRun<'_> {
         for topic in metadata.topics.iter().filter(|topic| self.is_selected(&topic.name)) {
             ensure!(
                 topic.partitions.len() <= saved(&topic.name),
-                "{} has got partitions during the run",
+                "partitions were added to {} during the run",
                 topic.name
             );
         }

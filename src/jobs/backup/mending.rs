@@ -130,7 +130,7 @@ impl DraftRun<'_> {
             self.topics.current.iter().filter(|(_, topic)| topic.logs.values().any(|log| log.lacks_files))
         {
             let remedy = match topic.taken_by {
-                Some(_) => format!("name it in a run, or add --forget {name}"),
+                Some(_) => format!("include it in a run, or add --forget {name}"),
                 None => "the next run tries to fetch them again".to_owned(),
             };
             self.faults.push(format!("{name}: the backup has lost segments of this topic; {remedy}"));
@@ -157,7 +157,7 @@ impl DraftRun<'_> {
         let paths: Vec<_> = new.clone().map(|(path, _)| path.as_str()).collect();
         if !paths.is_empty() {
             self.observer
-                .warn(format!("these segments of the backup are missing or cut: {}", some_of(&paths)));
+                .warn(format!("these segments of the backup are missing or truncated: {}", some_of(&paths)));
             self.report_expired(runs, new.map(|(_, lost)| lost));
         }
         match earlier {

@@ -54,7 +54,7 @@ impl DraftRun<'_> {
         })?;
         for (name, topic) in found {
             self.observer.warn(format!(
-                "{name}: no document describes some of its segments in data/*/{name}-*. They stay until --forget {name}"
+                "{name}: the backup's metadata doesn't list some of the segments in data/*/{name}-*. They stay until --forget {name}"
             ));
             self.topics.former.push(FormerTopic { name, last_run, topic, truncated_bytes: None });
         }

@@ -130,17 +130,17 @@ impl<'a> DraftRun<'a> {
         for lane in lanes.iter().filter(|lane| lane.saved.is_some() && lane.step == Step::Done) {
             let reason = match lane.renewal {
                 None | Some(Renewal::Requested) => continue,
-                Some(Renewal::LostFiles) => "since the backup has lost segments",
+                Some(Renewal::LostFiles) => "because the backup has lost segments",
                 Some(Renewal::Outdated) => {
-                    "so that records which compaction has removed leave the backup with the older runs"
+                    "so that records removed by compaction are deleted together with the older runs"
                 }
-                Some(Renewal::Overtaken) => "since compaction has removed records that no run has seen",
+                Some(Renewal::Overtaken) => "because compaction has removed records that no run has seen",
             };
             by_reason.entry(reason).or_default().push(path_of(lane.name()));
         }
         for (reason, names) in by_reason {
             let names: Vec<_> = names.iter().map(String::as_str).collect();
-            self.observer.warn(format!("{}: fetched anew, {reason}", some_of(&names)));
+            self.observer.warn(format!("{}: fetched again in full, {reason}", some_of(&names)));
         }
     }
 }

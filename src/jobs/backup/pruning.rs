@@ -91,7 +91,7 @@ impl Plan {
         // The manifest of a run that was removed meanwhile may be that of a writer which came too late.
         ensure!(
             Runs::open(store)?.kept == self.runs.kept,
-            "another command has removed runs meanwhile, so this one has changed nothing"
+            "another command has removed runs meanwhile, so this one has changed nothing; run it again"
         );
         let record =
             || self.new.iter().try_for_each(|new| store.put(self.runs.last, &new.key(), &[]).map(drop));

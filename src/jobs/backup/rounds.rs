@@ -112,7 +112,7 @@ impl<'a> DraftRun<'a> {
             }
         }
         self.observer.warn(format!(
-            "during {MAX_ROUNDS} readings, {}. So the run may lack output that belongs to them",
+            "during {MAX_ROUNDS} attempts to read, {}. So the run may lack output that belongs to those records",
             Doubt::Overtaken
         ));
         for precedence in [Precedence::Compacted, Precedence::Other] {

@@ -74,8 +74,10 @@ pub(crate) fn take(
     let leftovers = Leftovers::find(store, number, |_| true, observer)?;
     let times = times_now(&runs);
     if times.own() < times.previous() {
-        observer
-            .warn(format!("the clock is behind the time of run {}, so one of the two is wrong", runs.last));
+        observer.warn(format!(
+            "the system time is earlier than the time of run {}, so one of the two is wrong; check the clock",
+            runs.last
+        ));
     }
     let mut draft = DraftRun {
         anew,
@@ -122,13 +124,13 @@ fn newest_readable(
             Ok((topics, run)) => return Ok(Some((run, topics))),
             Err(damage) if runs.newest.is_none() && !request.anew => {
                 bail!(
-                    "{damage}. No manifest tells the backup's cluster; if SOURCE is the right one, add --anew"
+                    "{damage}. No readable manifest identifies the backup's cluster; if SOURCE is that cluster, add --anew"
                 )
             }
             Err(damage) if number == runs.last => {
                 observer.warn(format!(
-                    "run {number} can't be read, so all topics are taken anew: {damage}. \
-                     If it had an earlier topic of such a name, --keep will delete that"
+                    "run {number} can't be read, so all topics are fetched again in full: {damage}. If that \
+                     run had an earlier topic with the same name, --keep will delete it"
                 ));
             }
             Err(_) => {}
@@ -160,7 +162,7 @@ pub(super) fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Opti
     if let Some(previous) = previous.filter(|previous| previous.cluster_id != id) {
         let [saved, own] = [&previous.cluster_id, &id].map(|id| id.as_deref().unwrap_or("none"));
         bail!(
-            "this backup is of another cluster: its cluster id is {saved}, and that of SOURCE is {own}. Choose another DESTINATION"
+            "this backup belongs to another cluster: its cluster id is {saved}, but SOURCE has {own}. Choose another DESTINATION"
         );
     }
     Ok(id)
@@ -339,7 +341,9 @@ impl<'a> DraftRun<'a> {
             if let Some(other) = other
                 && !store.is_backup()?
             {
-                bail!("{root} is no backup, and is not empty: it has {other}");
+                bail!(
+                    "{root} is not a backup, and is not empty: it has {other}. Choose a new or empty DESTINATION"
+                );
             }
         }
         let mark = || store.put(self.number, BACKUP_MARK, MARK_TEXT.as_bytes());
@@ -364,7 +368,7 @@ impl<'a> DraftRun<'a> {
         }
         if places.registry.is_none() && places.saved.is_none() {
             earlier.as_ref().inspect(|_| {
-                self.observer.warn("no registry is named, so the saved schemas are those of an earlier run");
+                self.observer.warn("no schema registry is configured, so the saved schemas are those of an earlier run; set -o schema_registry=URL");
             });
             return Ok(earlier);
         }

@@ -76,7 +76,7 @@ impl DraftRun<'_> {
         }
         for (name, offsets) in doubtful {
             self.losses.push(format!(
-                "{}, and no commit shows that Kafka Streams had processed them. Reading its commits takes DESCRIBE on its group",
+                "{}, and no commit shows that Kafka Streams had processed them. Reading its commits needs the ACL DESCRIBE on its group",
                 deleted_unsaved(&name, &offsets)
             ));
             self.note_missed(name, offsets);

@@ -91,7 +91,7 @@ impl Summarising<'_> {
     }
 
     fn warn(&self, damage: &LogError) {
-        self.observer.warn(format!("a summary of runs is made again: {damage}"));
+        self.observer.warn(format!("a summary of runs is rebuilt: {damage}"));
     }
 
     /// Returns the kept runs that are in no summary. Spared runs never get one.

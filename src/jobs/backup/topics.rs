@@ -136,7 +136,7 @@ impl DraftRun<'_> {
             None if self.fs.source.has_local_files() => {
                 self.observer.warn(format!("{text}: the source doesn't have it"));
             }
-            None => self.observer.warn(format!("{text}: the user lacks the right DESCRIBE_CONFIGS. So a compacted topic may also end later than the others")),
+            None => self.observer.warn(format!("{text}: the user lacks the ACL DESCRIBE_CONFIGS. So a compacted topic may also end later than the others")),
         }
     }
 
@@ -160,10 +160,11 @@ impl DraftRun<'_> {
                 self.topics.forgetting_run = Some(self.number);
                 format!("the last state of {name} is forgotten; earlier runs have it until --keep removes them")
             } else if new_state.is_some() {
-                format!("--forget {name}: this run has only just found the truncation, so give the flag to a later run")
+                format!("--forget {name}: this run has only just found the truncation, so repeat the flag in a later run")
             } else {
                 format!(
-                    "--forget {name}: the backup has no such topic that is deleted, created again, truncated or left out"
+                    "--forget {name}: nothing to forget; the flag applies only to a topic of the backup that \
+                     was deleted, created again, truncated or left out"
                 )
             });
         }

@@ -117,7 +117,7 @@ impl<'a> Waves<'a> {
         }
         for lane in self.lanes.iter_mut().filter(|lane| lane.has_step()) {
             lane.fail(format!(
-                "{}: its batches have changed during each of {MAX_PASSES} readings",
+                "{}: its batches changed during each of {MAX_PASSES} attempts to read them",
                 path_of(lane.name())
             ));
         }
@@ -266,7 +266,7 @@ impl<'a> Waves<'a> {
         let warning = tombstones::warning(topic, &reason, "this run");
         self.recount.drop_doubts(&reason);
         if self.warnings.insert(reason) {
-            self.observer.warn(format!("{warning}. Other topics with the same cause are not named"));
+            self.observer.warn(format!("{warning}. Other topics with the same cause are not reported"));
         }
     }
 

@@ -56,7 +56,10 @@ impl LockedFile {
         // A symbolic link must not be replaced.
         let path = if path.is_symlink() { path.canonicalize() } else { std::path::absolute(path) }?;
         if let Ok(found) = path.metadata() {
-            ensure!(found.is_file() && found.len() <= MAX_BYTES, "this is no bookmark; name a new file");
+            ensure!(
+                found.is_file() && found.len() <= MAX_BYTES,
+                "this is not a bookmark file; choose a new file name"
+            );
         }
         let lock = File::options().append(true).create(true).open(beside(&path, ".lock"))?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
@@ -75,12 +78,12 @@ impl LockedFile {
         };
         let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
         let Version { topicfs_bookmark } =
-            serde_json::from_slice(json).context("this is no bookmark in UTF-8, or a damaged one")?;
+            serde_json::from_slice(json).context("this is not a bookmark file in UTF-8, or it is corrupt")?;
         ensure!(
             topicfs_bookmark == VERSION,
             "its format {topicfs_bookmark} needs a later release of topicfs"
         );
-        serde_json::from_slice(json).context("it is damaged")
+        serde_json::from_slice(json).context("the file is corrupt")
     }
 
     /// After a crash, the file has the old or the new content.

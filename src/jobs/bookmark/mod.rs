@@ -118,7 +118,7 @@ impl Bookmark {
             );
             ensure!(
                 new.start.is_none() || new.start == saved.start,
-                "it says where to begin, so {} needs a new file",
+                "the bookmark already sets the start position, so {} needs a new file",
                 new.start.unwrap_or_default()
             );
         }
@@ -277,7 +277,11 @@ impl Bookmark {
                 plan.gaps.push(gap);
             }
             None if from != Some(Bound::Offset(plan.offsets.start)) => {
-                return Err(Gap::at(place, Cause::Deleted, "retention has just overtaken the bookmark"));
+                return Err(Gap::at(
+                    place,
+                    Cause::Deleted,
+                    "retention has just deleted the records at the bookmark's offset",
+                ));
             }
             None => {}
         }

@@ -55,7 +55,7 @@ pub(super) fn find_break(fs: &Fs, snapshot: &Snapshot, mark: &Mark) -> Result<Op
     let sequel = if snapshot.scope.fail_on_damage {
         String::new()
     } else {
-        format!("; reading goes on at offset {restart}")
+        format!("; reading continues at offset {restart}")
     };
     Ok(Some(Break { gap: Gap::at(partition.origin.path(), cause, text + &sequel), restart }))
 }

@@ -29,7 +29,7 @@ pub(in crate::jobs) fn check_not_truncated(
         let Some(place) = state.partitions.get(&name.partition) else { continue };
         if place.records > 0 && Offset(place.next) > snapshot.partition.log_end()? {
             bail!(
-                "{}: the source has lost records that are copied, up to offset {}",
+                "{}: the source has lost records that were already copied, up to offset {}",
                 path_of(name),
                 place.next
             );

@@ -38,20 +38,23 @@ impl Transfer<'_> {
                 && self.has_records(&state)?
             {
                 bail!(
-                    "{topic}: the destination has records; --resume goes on with an earlier copy, and --append writes behind them"
+                    "{topic}: the destination has records; --resume continues an earlier copy, and --append writes after them"
                 );
             }
             return Ok(state);
         }
         let mut state = match self.saved_state(new.destination_id.as_deref())? {
             Some(saved) if saved.source_id != new.source_id => {
-                bail!("{}: the source is another topic of this name now", self.source.topic)
+                bail!(
+                    "{}: the source's topic id has changed since the earlier copy; copy it into a new topic",
+                    self.source.topic
+                )
             }
             Some(saved)
                 if saved.isolation != new.isolation || new.from.is_some() && saved.from != new.from =>
             {
                 bail!(
-                    "the earlier copy had isolation={} and --from {}",
+                    "the earlier copy had isolation={} and --from {}; --resume needs the same options",
                     saved.isolation,
                     saved.from.as_deref().unwrap_or("earliest")
                 )
@@ -62,7 +65,7 @@ impl Transfer<'_> {
                 } else {
                     saved.condition.join(" ")
                 };
-                bail!("the earlier copy had {flags}")
+                bail!("the earlier copy had {flags}; --resume needs the same options")
             }
             Some(saved) => saved,
             None => new,
@@ -197,11 +200,11 @@ impl Transfer<'_> {
         {
             let name = &snapshot.partition.name;
             let note = format!(
-                "{}/{}: the offsets {stable}..{end} lie behind an open transaction",
+                "{}/{}: the offsets {stable}..{end} come after an open transaction",
                 name.topic, name.partition
             );
             if self.source.is_live() {
-                state.run.warn(&format!("{note}; --resume copies them after it has ended"), self.observer);
+                state.run.warn(&format!("{note}; --resume copies them once it has ended"), self.observer);
             } else {
                 state
                     .run

@@ -12,7 +12,7 @@ impl Transfer<'_> {
         let cause = match stored.error.as_ref()? {
             AppendError::TooLarge { limit } if self.destination.cluster.is_none() => {
                 format!(
-                    "it makes a batch of more than max.message.bytes = {limit}; -o max.message.bytes and segment.bytes raise that"
+                    "record too large: max.message.bytes is {limit}; raise -o max.message.bytes and segment.bytes"
                 )
             }
             AppendError::TooLarge { limit } => self.too_large(limit + 1),
@@ -41,7 +41,7 @@ impl Transfer<'_> {
             let limit: usize = configs.get(name)?.0.parse().ok()?;
             (limit < bytes).then_some((name, format!("{name} = {limit}")))
         });
-        let (name, limit) = exceeded.unwrap_or(("max.message.bytes", "the topic takes".to_owned()));
+        let (name, limit) = exceeded.unwrap_or(("max.message.bytes", "the topic accepts".to_owned()));
         format!(
             "it needs {bytes} bytes, which is more than {limit}; {}",
             self.advice(&format!("{name}=BYTES"))
@@ -49,6 +49,6 @@ impl Transfer<'_> {
     }
 
     fn advice(&self, configs: &str) -> String {
-        format!("`kafka-configs --alter --topic {} --add-config {configs}` lets it in", self.topic)
+        format!("`kafka-configs --alter --topic {} --add-config {configs}` allows it", self.topic)
     }
 }

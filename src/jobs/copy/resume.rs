@@ -50,8 +50,9 @@ impl Transfer<'_> {
             let Some((id, offset)) = self.first_unexpected_record(log, state)? else { return Ok(()) };
             if begun.elapsed() > remote.cluster.settings().timeout.saturating_add(QUIET_TIME) {
                 bail!(
-                    "{}/{id}: the records from offset {offset} on have not reached all replicas within cluster_timeout, so they \
-                 can't be compared yet. The copy is incomplete; the same command with --resume goes on",
+                    "{}/{id}: the records from offset {offset} on have not reached all replicas within \
+                     cluster_timeout, so they can't be compared yet. The copy is incomplete; the same \
+                     command with --resume continues it",
                     log.topic
                 );
             }
@@ -134,9 +135,10 @@ impl Transfer<'_> {
                 let context = || format!("comparing the last records of {topic}/{id} with the source");
                 let Some(offset) = compared.with_context(context)? else { return Ok(()) };
                 bail!(
-                    "{topic}/{id}: the record at offset {offset} is missing or not the next one of the source, so the copy can't go on. \
-                     Others have written to the destination, a broker has stored a batch twice or out of turn, the destination is damaged, \
-                     or the source has changed"
+                    "{topic}/{id}: the record at offset {offset} is missing or is not the source's next \
+                     record, so the copy can't continue. Other producers have written to the destination, a \
+                     broker has stored a batch twice or out of order, the destination is corrupt, or the \
+                     source has changed"
                 )
             },
         )

@@ -256,8 +256,12 @@ impl StateFile {
     pub(crate) fn read(&self) -> anyhow::Result<Option<State>> {
         let Some(path) = self.path.as_ref().ok().filter(|path| path.exists()) else { return Ok(None) };
         let read = || anyhow::Ok(serde_json::from_slice(&fs::read(path)?)?);
-        read()
-            .with_context(|| format!("{}: without this file, --resume compares all records", path.display()))
+        read().with_context(|| {
+            format!(
+                "can't read the saved state {} (delete it, and --resume compares all records instead)",
+                path.display()
+            )
+        })
     }
 
     pub(crate) fn write(&self, state: &State) -> anyhow::Result<()> {

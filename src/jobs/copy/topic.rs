@@ -42,7 +42,9 @@ pub(super) fn prepare(
     let (count, mut present) = (source.partition_count(), destination.partitions(topic)?);
     let wanted = request.partitions.unwrap_or(count);
     if wanted < count {
-        bail!("--partitions {wanted}: a copy keeps partitions, and the source has {count}");
+        bail!(
+            "--partitions {wanted} is too few: a copy keeps each record in its partition, and the source has {count}"
+        );
     }
     // A copy that was killed may have left a directory with only the first partitions.
     let is_unfinished = request.resume && destination.cluster.is_none() && size(&present) < wanted;
@@ -63,18 +65,19 @@ pub(super) fn prepare(
         present = destination.partitions(topic)?;
     }
     if present.is_empty() {
-        bail!("{topic}: the destination has no such topic; --create makes it");
+        bail!("{topic}: the destination has no such topic; --create creates it");
     }
     let needed = source.views()?.into_iter().map(|view| view.partition.name.partition);
     if let Some(missing) = { needed }.find(|partition| present.binary_search(partition).is_err()) {
         bail!(
-            "{topic}: the destination has no partition {missing}; a copy keeps partitions, and `topicfs append` places records by key"
+            "{topic}: the destination has no partition {missing}; a copy keeps each record in its partition. \
+             To partition by key, use `topicfs append`"
         );
     }
     if size(&present) > count && source.partition.is_none() {
         let has = counted(size(&present), "partition");
         observer.warn(format!(
-            "{topic} has {has}, and the source {count}: producers will put a key elsewhere than the copy does"
+            "{topic} has {has}, but the source has {count}: producers may send a key to another partition than its copied records"
         ));
     }
     destination
@@ -110,9 +113,9 @@ fn check_options(
                 continue;
             }
             Some(value) => format!("exists with {name}={value}"),
-            None => format!("exists, and its {name} is not known without the right DESCRIBE_CONFIGS"),
+            None => format!("exists, and its {name} is not known without the ACL DESCRIBE_CONFIGS"),
         };
-        let message = format!("{topic} {fact}; {name}={wanted} applies only to a topic that --create makes");
+        let message = format!("{topic} {fact}; {name}={wanted} applies only to a new topic (--create)");
         // An earlier run of the same command may have created the topic.
         if DELETING_CONFIGS.contains(name) && (actual.is_some() || !request.resume) {
             bail!("{message}. Set it with kafka-configs, or leave the option out");
@@ -178,7 +181,7 @@ fn configs(
     let lacking: Vec<_> = own.filter(|name| configs.iter().all(|(taken, _)| taken != name)).collect();
     if !lacking.is_empty() {
         observer.warn(format!(
-            "{topic} doesn't get the source's {}; kafka-configs sets them after the copy",
+            "{topic} doesn't get the source's {}; set them with kafka-configs after the copy",
             lacking.join(", ")
         ));
     }

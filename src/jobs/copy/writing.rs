@@ -119,7 +119,7 @@ impl Transfer<'_> {
             {
                 let cause = failure.map_or_else(|| with_causes(&error), |failure| failure.to_string());
                 let job = if self.restoring.is_some() { "restore" } else { "copy" };
-                bail!("{cause}. The {job} is incomplete; the same command with --resume goes on");
+                bail!("{cause}. The {job} is incomplete; the same command with --resume continues it");
             }
             // Brokers before 2.5 refuse a producer that they have forgotten.
             state
@@ -305,9 +305,10 @@ impl Transfer<'_> {
             state.open_requests == OpenRequests::OfAnotherProducer || repetition::may_be_forgotten(oldest)
         };
         if let Some((id, offset)) = late {
-            self.observer.warn(format!("{topic}/{id} has records behind the copy, from offset {offset} on. Others have written them, or a broker \
-             has stored a delayed batch twice"
-        ));
+            self.observer.warn(format!(
+                "{topic}/{id} has records after the copy, from offset {offset} on. Other producers have \
+                written them, or a broker has stored a delayed batch twice"
+            ));
         } else if state.run.oldest_sent.is_some_and(may_be_doubled) {
             self.observer.warn(format!("{topic}: requests of an earlier attempt may still be under way, and brokers don't always recognise their \
              records as copied. To check, run the same command with --resume in a few minutes"

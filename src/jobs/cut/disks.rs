@@ -51,8 +51,8 @@ pub(crate) fn apply(fs: &Fs, topics: &[&str]) -> anyhow::Result<BTreeMap<String,
         !topics.iter().any(|topic| INTERNAL_TOPICS.contains(topic)),
         "--cut doesn't apply to Kafka's internal topics"
     );
-    let Cut { mut firsts, commits, .. } =
-        find(fs, topics, &|_| true).map_err(|doubt| anyhow!("--cut: no cut is known: {doubt}"))?;
+    let Cut { mut firsts, commits, .. } = find(fs, topics, &|_| true)
+        .map_err(|doubt| anyhow!("--cut: no consistent cut was found: {doubt}"))?;
     for topic in topics {
         for view in fs.views_of(topic)? {
             view.set_cut(firsts.remove(&view.partition.name).unwrap_or_default());

@@ -30,17 +30,17 @@ pub(super) struct Evidence<'a> {
 /// The reason why no cut is known.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(in crate::jobs) enum Doubt {
-    #[error("{0} is hidden or missing, or the user lacks the right READ on it")]
+    #[error("{0} is hidden or missing, or the user lacks the ACL READ on it")]
     Hidden(&'static str),
     #[error("{0}")]
     Unreadable(String),
     #[error(
-        "the internal topics have too many recent records, as behind a transaction that hangs in {OFFSETS_TOPIC}"
+        "the internal topics have too many recent records, for example after a hanging transaction in {OFFSETS_TOPIC}"
     )]
     TooMany,
-    #[error("{}: the recent records of {TRANSACTIONS_TOPIC} don't tell of the transaction at offset {}", path_of(.0), .1)]
+    #[error("{}: the recent records of {TRANSACTIONS_TOPIC} don't mention the transaction at offset {}", path_of(.0), .1)]
     UnknownProducer(TopicPartition, Offset),
-    #[error("{}: the brokers' clocks and epochs don't tell which transactions the last markers belong to", path_of(.0))]
+    #[error("{}: the brokers' clocks and epochs don't show which transactions the last markers belong to", path_of(.0))]
     Unmatched(TopicPartition),
     #[error("{}: an unfinished transaction reaches back to records that are deleted, compacted or not read", path_of(.0))]
     BeyondReach(TopicPartition),

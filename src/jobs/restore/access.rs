@@ -61,8 +61,8 @@ impl Restore<'_> {
         let group = plan.groups().into_keys().next().filter(|_| self.may_lack_coordinators());
         match group.map(|group| self.remote.cluster.committed_by_name(group)) {
             Some(Err(error)) if error.is_passing() => anyhow::bail!(
-                "no record is loaded, since no group could be set: {error}. Start as many brokers as \
-                 offsets.topic.replication.factor demands, or add --no-groups"
+                "no record was loaded, since group offsets can't be committed: {error}. Start as many \
+                 brokers as offsets.topic.replication.factor demands, or add --no-groups"
             ),
             _ => Ok(()),
         }
@@ -81,11 +81,11 @@ impl Restore<'_> {
         match self.remote.cluster.unreadable_groups(groups) {
             Ok(denied) if denied.is_empty() => {}
             Ok(denied) => obstacles.push(format!(
-                "a restore needs the right READ on the groups {}; grant it, {REMEDY}",
+                "a restore needs the ACL READ on the groups {}; grant it, {REMEDY}",
                 some_of(&denied)
             )),
             Err(error) => {
-                self.observer.warn(format!("the right READ on the groups can't be checked: {error}"));
+                self.observer.warn(format!("the ACL READ on the groups can't be checked: {error}"));
             }
         }
         obstacles
@@ -112,7 +112,7 @@ impl Restore<'_> {
         let names: Vec<_> = topics.iter().map(|topic| topic.name.as_str()).collect();
         let rights = cluster.rights(&names).unwrap_or_default();
         if names.iter().any(|name| rights.on_topic(name, Operation::Write).is_none()) {
-            remarks.unchecked.push("whether the user has the rights WRITE and READ on the topics".to_owned());
+            remarks.unchecked.push("whether the user has the ACLs WRITE and READ on the topics".to_owned());
         }
         for topic in topics {
             let reads = !topic.commits.is_empty() || topic.progress.has_records();
@@ -123,7 +123,7 @@ impl Restore<'_> {
             ];
             for (operation, word) in needs.into_iter().flatten() {
                 if rights.on_topic(&topic.name, operation) == Some(false) {
-                    remarks.obstacles.push(format!("{}: a restore needs the right {word}", topic.name));
+                    remarks.obstacles.push(format!("{}: a restore needs the ACL {word}", topic.name));
                     topic.is_refused = true;
                 }
             }

@@ -52,7 +52,7 @@ impl Restore<'_> {
             Ok(None) => Err("the destination has no authorizer".to_owned()),
             Err(error) if error.kind() != ErrorKind::NotAuthorized => Err(error.to_string()),
             Ok(_) if rights.on_cluster(Operation::Alter) != Some(false) => Ok(()),
-            _ => Err("creating them needs the right ALTER on the cluster".to_owned()),
+            _ => Err("creating them needs the ACL ALTER on the cluster".to_owned()),
         };
         let fact = format!("the source has {} that the destination may lack", counted(wanted.len(), "ACL"));
         match remedy {
@@ -66,7 +66,7 @@ impl Restore<'_> {
                 let (flag, when) = match self.request.shard {
                     Some(_) => (
                         "--only acls",
-                        "after all shards, repeat the restore with --only acls in the place of --shard",
+                        "after all shards, repeat the restore with --only acls instead of --shard",
                     ),
                     None => ("--acls", "repeat the restore with --resume --acls"),
                 };
@@ -93,7 +93,7 @@ impl Restore<'_> {
     }
 
     fn source_acls(&self) -> Result<Vec<Acl>, String> {
-        const UNKNOWN: &str = "the source has none, or doesn't tell them";
+        const UNKNOWN: &str = "the source has none, or doesn't report them";
         let source = &self.source.source;
         let Some(run) = source.backup() else {
             let acls = source.services().brokers.ok_or(UNKNOWN)?.acls();

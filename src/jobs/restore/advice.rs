@@ -23,15 +23,8 @@ pub(super) fn open_questions(topics: &[TopicPlan]) -> Vec<String> {
     let names: Vec<_> = loosened.map(|topic| topic.name.as_str()).collect();
     if !names.is_empty() {
         questions.push(format!(
-            "whether the real settings can follow the load of {}. The restore asks before it loads records",
+            "whether the final topic configs of {} can be set after the load. The restore checks that before it loads records",
             some_of(&names)
-        ));
-    }
-    let codecs: BTreeSet<_> = topics.iter().flat_map(|topic| &topic.extent.codecs).copied().collect();
-    if !codecs.is_empty() {
-        questions.push(format!(
-            "whether the destination takes batches with {}. Kafka does",
-            Vec::from_iter(codecs).join(", ")
         ));
     }
     questions
@@ -49,14 +42,19 @@ impl Restore<'_> {
             let owners =
                 Vec::from_iter(groups.filter(|group| of_streams.iter().any(|topic| is_owner(group, topic))));
             let names = some_of(if owners.is_empty() { &of_streams } else { &owners });
-            steps.push(Step::Needed(format!("Delete the local state (state.dir) of each Kafka Streams instance, as for {names}. With it, results are wrong")));
+            steps.push(Step::Needed(format!("Delete the local state (state.dir) of each Kafka Streams instance, for example of {names}. Stale state gives wrong results")));
         }
         if self.source.source.has_local_files() || self.request.to.is_some() {
-            steps.push(self.for_stored_offsets(
-                "Set back the offsets that programs such as Flink and Spark store themselves, if they lie beyond the restored ends. \
-                 Such a program would skip new records"
+            let rewind = self.for_stored_offsets(
+                "Rewind consumers that store offsets outside Kafka, such as Flink and Spark, if they are \
+                 past the restored log end offsets. Otherwise they skip new records"
                     .to_owned(),
-            ));
+            );
+            // No consumer has offsets for a new name, unless the user carries the old ones over.
+            let keeps_a_name = topics.iter().any(|topic| topic.name == topic.source.topic);
+            if keeps_a_name || matches!(rewind, Step::Needed(_)) {
+                steps.push(rewind);
+            }
             if let Some(topic) =
                 topics.iter().find(|topic| topic.name.contains("connect") && topic.name.contains("offset"))
             {
@@ -119,10 +117,10 @@ impl Restore<'_> {
         let start = if faults.is_empty() {
             "Start the applications"
         } else {
-            "The restore is incomplete. Keep the applications stopped until you have mended or accepted all that is not restored"
+            "The restore is incomplete. Keep the applications stopped until you have fixed or accepted everything that was not restored"
         };
         let groups = if plan.groups().is_empty() {
-            ". No group was set, so consumers begin by auto.offset.reset"
+            ". No group offsets were restored, so auto.offset.reset decides where consumers start"
         } else {
             ""
         };
@@ -134,7 +132,8 @@ impl Restore<'_> {
         let cluster_id = self.remote.cluster.last_metadata().cluster_id.clone();
         if is_whole && self.source.source.backup().is_some_and(|run| run.holder.cluster_id != cluster_id) {
             steps.push(Step::Needed(
-                "Give the destination a backup of its own, since this one refuses another cluster".to_owned(),
+                "Start a new backup for the destination, since this backup belongs to another cluster"
+                    .to_owned(),
             ));
         }
         steps

@@ -199,7 +199,7 @@ impl Restore<'_> {
         match tail {
             Tail::Explained => {}
             Tail::Ambiguous => warn(
-                "equal records may hide the exact end of the last attempt, so some may be missing or doubled",
+                "identical records may hide where the last attempt ended, so some may be missing or duplicated",
             ),
             Tail::Emptied => warn("the destination has deleted its records, so some may be restored again"),
             Tail::Probable => warn(DELETED),
@@ -208,14 +208,15 @@ impl Restore<'_> {
             }
             Tail::Unproven => {
                 return Some(format!(
-                    "{DELETED}. If an earlier attempt has written them, --allow-expired={} goes on",
+                    "{DELETED}. If an earlier attempt has written them, add --allow-expired={} to continue",
                     topic.name
                 ));
             }
             Tail::Different => {
                 return Some(format!(
-                    "the record at offset {} is not the next one of the source. An earlier attempt has had another source, other \
-                     options or an open transaction, or others have written to the topic",
+                    "the record at offset {} is not the source's next record. An earlier attempt had another \
+                     source, other options or an open transaction, or other producers have written to the \
+                     topic",
                     pair.place.end.max(pair.present.start.0)
                 ));
             }

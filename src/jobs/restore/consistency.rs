@@ -36,16 +36,16 @@ impl Restore<'_> {
     ) -> Verdict {
         let verdict = self.verdict(topics, transactional, remarks);
         if verdict.is_unknown() && !transactional.is_empty() && !self.request.is_interim {
-            remarks.steps.push("If applications use transactions, check their output: it may have half a transaction, or come twice".to_owned());
+            remarks.steps.push("If applications use transactions, check their output: it may have half a transaction, or duplicates".to_owned());
         }
         verdict
     }
 
     fn verdict(&self, topics: &[TopicPlan], transactional: &BTreeSet<&str>, remarks: &Remarks) -> Verdict {
         if self.request.to.is_some() {
-            Verdict::unknown("--to ends each partition by itself, and makes no consistent cut")
+            Verdict::unknown("--to ends each partition independently, without a consistent cut")
         } else if self.request.is_interim {
-            Verdict::unknown("--interim ends each partition by itself")
+            Verdict::unknown("--interim ends each partition independently")
         } else if topics.iter().any(|topic| topic.source.isolation == Isolation::ReadUncommitted) {
             Verdict::unknown("isolation=read_uncommitted restores aborted and open transactions too")
         } else if !remarks.obstacles.is_empty() && self.source.source.backup().is_none() {

@@ -20,7 +20,7 @@ impl Restore<'_> {
         let granted = match self.offer(topic, replicas) {
             Ok(granted) => granted,
             Err(error) if error.kind() == ErrorKind::NotAuthorized => {
-                bail!("a restore needs the right CREATE: {error}")
+                bail!("a restore needs the ACL CREATE: {error}")
             }
             Err(error) if error.is_passing() => bail!(error),
             Err(error) => {
@@ -89,7 +89,7 @@ impl Restore<'_> {
         for partition in partitions.filter(|partition| !partition.isr.is_empty()) {
             ensure!(
                 partition.isr.len() >= least.unsigned_abs().into(),
-                "partition {} has fewer replicas in sync than {MIN_INSYNC_REPLICAS}={least}; start its brokers first",
+                "partition {} has fewer in-sync replicas than {MIN_INSYNC_REPLICAS}={least}; start its brokers first",
                 partition.id
             );
         }

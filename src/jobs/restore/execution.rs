@@ -134,7 +134,7 @@ impl Restore<'_> {
             if end != Ok(planned) {
                 ensure!(
                     self.request.resume,
-                    "{name} has got records since the plan, up to offset {}; stop its producers",
+                    "{name} has received records since the plan, up to offset {}; stop its producers",
                     end?
                 );
                 changed.insert(name.topic);
@@ -184,7 +184,8 @@ impl Restore<'_> {
             .extract_if(.., |topic| topic.state.foreign_records() > 0 || topic.state.run.has_late_records)
         {
             outcome.faults.insert(format!(
-                "{}: others have written to it, or a broker has stored a batch twice. So its offsets are not mapped, and its groups not set",
+                "{}: other producers have written to it, or a broker has stored a batch twice. So its \
+                 offsets are not mapped, and its group offsets are not restored",
                 mixed.plan.name
             ));
         }
@@ -227,7 +228,7 @@ impl Restore<'_> {
         grown.dedup();
         if !grown.is_empty() {
             self.observer.warn(format!(
-                "the source has got new records in {}; stop its producers, and add them with --resume",
+                "the source has received new records in {}; stop its producers, and add them with --resume",
                 some_of(&grown)
             ));
         }

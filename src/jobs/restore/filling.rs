@@ -23,7 +23,7 @@ const STEP_BYTES: u64 = 12 << 20;
 type Unfilled = BTreeMap<PartitionId, Range<Offset>>;
 
 #[derive(Debug, thiserror::Error)]
-#[error("others have written to {}, so its last fillers are not deleted. Stop these producers, and restore into a new topic", path_of(.0))]
+#[error("other producers have written to {}, so its last filler records are not deleted. Stop these producers, and restore into a new topic", path_of(.0))]
 struct ForeignRecords(TopicPartition);
 
 impl Restore<'_> {
@@ -34,7 +34,7 @@ impl Restore<'_> {
         self.observer.begin("filling", topics.iter().map(|(topic, _)| topic.filling.count).sum());
         let fill = |(topic, fillers): &(&TopicPlan, &Fillers)| match self.fill(topic, fillers) {
             Err(error) if !error.is::<ForeignRecords>() => Err(error.context(format!(
-                "{} may have fillers until the same command with --resume has ended",
+                "{} may have filler records until the same command with --resume has finished",
                 topic.name
             ))),
             result => result,
@@ -89,7 +89,7 @@ impl Restore<'_> {
             let goal = topic.filling.starts[&name.partition];
             ensure!(
                 end <= goal && are_fillers(cluster, name, start..end)?,
-                "partition {} has got records since the plan",
+                "partition {} has received records since the plan",
                 name.partition
             );
             unfilled.insert(name.partition, end..goal);

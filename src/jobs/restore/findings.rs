@@ -2,7 +2,7 @@
 //!
 //! The headers of most batches tell enough, so these are not decompressed. Neither is a segment whose facts a backup has.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
@@ -37,7 +37,6 @@ pub(super) struct Scan {
     pub(super) unread_bytes: u64,
     /// Whether a key names its own offset, as those of Redpanda's registry do.
     pub(super) has_sequence_keys: bool,
-    pub(super) codecs: BTreeSet<&'static str>,
     pub(super) has_transactions: bool,
     /// The records that only a consistent cut hides.
     pub(super) cut_records: u64,
@@ -119,7 +118,7 @@ impl Scan {
         self.newest = self.newest.max(Some(time));
     }
 
-    pub(super) fn append(&mut self, mut later: Self) {
+    pub(super) fn append(&mut self, later: Self) {
         for age in [Age::Undated, Age::Overdue, Age::Expired, Age::Kept] {
             self.count(age, later.of_age(age));
         }
@@ -135,7 +134,6 @@ impl Scan {
         self.new_bytes += later.new_bytes;
         self.unread_bytes += later.unread_bytes;
         self.has_sequence_keys |= later.has_sequence_keys;
-        self.codecs.append(&mut later.codecs);
     }
 }
 
@@ -199,7 +197,6 @@ impl Rules {
         let used = u128::from(bytes.saturating_sub(facts.unused_bytes.into()));
         scan.old_bytes = (used * u128::from(records) / u128::from(facts.records)) as u64;
         scan.new_bytes = scan.old_bytes;
-        scan.codecs.extend(facts.codecs().filter(|codec| *codec != Codec::None).map(Codec::name));
         tells_enough.then_some(scan)
     }
 

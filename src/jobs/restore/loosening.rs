@@ -115,7 +115,12 @@ impl Restore<'_> {
             let needed = needed.unwrap_or(0).max(0).unsigned_abs();
             if topic.target.limit(name).is_some_and(|limit| limit < needed) {
                 let ways = [NO_LIMIT, &needed.to_string()].map(|value| owned([(name, value)]));
-                self.lift(topic, &format!("some timestamps lie beyond {name}"), &ways, &topic.exclusion())?;
+                self.lift(
+                    topic,
+                    &format!("some timestamps are outside the limit of {name}"),
+                    &ways,
+                    &topic.exclusion(),
+                )?;
             }
         }
         Ok(())

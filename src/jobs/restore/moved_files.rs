@@ -12,8 +12,8 @@ use crate::jobs::compare::{Compared, compare};
 use crate::jobs::observer::counted;
 use crate::units::Offset;
 
-const NEED: &str = "--only groups needs the files that `topicfs salvage --flatten` makes of the same source, with the same choice of --cut \
-    and -o nocut, and no other records";
+const NEED: &str = "--only groups needs the files that `topicfs salvage --flatten` writes from the same source, with the \
+    same choice of --cut and -o nocut, and no other records";
 
 impl Restore<'_> {
     /// Files with another cut have the same ends, but the groups' offsets don't belong to them.

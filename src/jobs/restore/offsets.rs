@@ -138,7 +138,7 @@ impl Restore<'_> {
             all.partition(|(name, offset, _)| present_offset(name) > Some(*offset));
         if let Some((name, ..)) = passed.first() {
             self.observer.warn(format!(
-                "the group {group} stays where it has read further in the destination, as in {}",
+                "the group {group} keeps its offsets where it has already read further in the destination, for example in {}",
                 path_of(name)
             ));
         }
@@ -158,7 +158,7 @@ impl Restore<'_> {
         let is_free = path
             .symlink_metadata()
             .map_or(true, |file| file.is_file() && (file.len() == 0 || self.request.resume && is_map()));
-        ensure!(is_free, "--offsets-file {}: the file exists", path.display());
+        ensure!(is_free, "--offsets-file {}: the file exists; choose a new file name", path.display());
         draft_of(path).map(drop)
     }
 

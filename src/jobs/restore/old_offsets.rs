@@ -36,7 +36,7 @@ impl Restore<'_> {
         }
         if !cluster.settings().is_idempotent {
             remarks.obstacles.push(
-                "--keep-offsets needs enable.idempotence, since a filler too many can't be taken back"
+                "--keep-offsets needs enable.idempotence, since a duplicated filler record can't be undone"
                     .to_owned(),
             );
         }
@@ -94,8 +94,9 @@ impl Restore<'_> {
             }
             ensure!(
                 place.end == needed.0,
-                "partition {partition} would have to go on at offset {needed} to end at {old_end}, but it is at {}, and fillers can \
-                 only come before the first record. Delete the topic in the destination, and repeat the restore; or {REMEDY}",
+                "partition {partition} would have to continue at offset {needed} to end at {old_end}, but it \
+                 is at {}, and fillers can only come before the first record. Delete the topic in the \
+                 destination, and repeat the restore; or {REMEDY}",
                 place.end
             );
             if place.first < place.start && place.records + scan.records() > 0 {
@@ -103,7 +104,8 @@ impl Restore<'_> {
             }
         }
         topic.filling.expects_gaps = expects_gaps(topic, scans);
-        self.make_fillers(topic).with_context(|| format!("--keep-offsets can't fill it ({REMEDY})"))
+        self.make_fillers(topic)
+            .with_context(|| format!("--keep-offsets can't write its filler records ({REMEDY})"))
     }
 
     /// Names the effects of `--keep-offsets` that would only show after this attempt.
@@ -135,7 +137,6 @@ impl Restore<'_> {
         let Filling { count, bytes, fillers, .. } = &mut topic.filling;
         let fillers = fillers.insert(Fillers::new(*count, codec, max_bytes)?);
         *bytes = count.div_ceil(fillers.per_batch()).saturating_mul(fillers.batch_bytes());
-        topic.extent.codecs.extend((codec != Codec::None).then(|| codec.name()));
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! The user's choices for a restore, and all that it will do.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -164,7 +164,6 @@ pub(crate) struct Extent {
     pub(super) open_transactions: Vec<(PartitionId, Offset)>,
     /// Whether a partition ends before an open transaction, which a later attempt will load.
     pub(super) awaits_transaction: bool,
-    pub(super) codecs: BTreeSet<&'static str>,
 }
 
 /// The fillers of `--keep-offsets`.

@@ -182,7 +182,7 @@ impl<'a> Restore<'a> {
             names.extract_if(.., |name| is_service_topic(name) && !is_named(name)).collect();
         if !of_services.is_empty() {
             self.observer.warn(format!(
-                "a service's own topics are left out unless they are named: {}",
+                "a service's internal topics are left out unless you name them: {}",
                 some_of(&of_services)
             ));
         }

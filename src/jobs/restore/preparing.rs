@@ -87,10 +87,11 @@ impl Restore<'_> {
             let validated = if changes.is_empty() { Ok(()) } else { self.validator.alter(name, &changes) };
             validated.map_err(|error| {
                 if filling.fillers.is_some() && target.cleanup().compacts && !progress.has_records() {
-                    return anyhow!("it would not become compacted after its fillers: {error}. Delete the empty topic, and restore it without --keep-offsets");
+                    return anyhow!("compaction can't be enabled after its filler records are deleted: {error}. Delete \
+                        the empty topic, and restore it without --keep-offsets");
                 }
                 anyhow!(
-                    "its records need {} during the load, and the destination would not take that back: {error}. With {}, it keeps these settings",
+                    "its records need {} during the load, but the destination would refuse to revert that: {error}. With {}, the topic keeps these settings",
                     listed(&target.loading),
                     omitting(name, changes.keys())
                 )
@@ -98,7 +99,7 @@ impl Restore<'_> {
         });
         ensure!(
             plan.remarks.obstacles.is_empty(),
-            "no record is loaded. {}",
+            "no record was loaded. {}",
             plan.remarks.obstacles.join(". ")
         );
         Ok(())
@@ -125,7 +126,7 @@ impl Restore<'_> {
                 BTreeSet::from_iter(ignored.flatten()).iter().for_each(|warning| self.observer.warn(warning));
                 return Ok(());
             };
-            ensure!(pauses.sleep_before(deadline, &cause), "no record is loaded. {cause}");
+            ensure!(pauses.sleep_before(deadline, &cause), "no record was loaded. {cause}");
         }
     }
 
@@ -136,7 +137,7 @@ impl Restore<'_> {
             let changes = Some(target.tightening()).filter(|changes| !changes.is_empty())?;
             let error = admin.alter(name, &changes).err()?;
             Some(format!(
-                "the real configuration of {name}, which may still have {}: {error}; --resume tries again",
+                "the final configuration of {name}, which may still have {}: {error}; --resume tries again",
                 listed(&target.loading)
             ))
         };

@@ -62,7 +62,7 @@ impl Restore<'_> {
         for topic in topics.iter_mut().filter(|topic| topic.progress.has_records() && !self.request.resume) {
             topic.is_refused = true;
             remarks.obstacles.push(format!(
-                "{} has records; --resume goes on with an earlier restore, and --rename {}=NEW chooses another name",
+                "{} has records; --resume continues an earlier restore, and --rename {}=NEW chooses another name",
                 topic.name, topic.source.topic
             ));
         }
@@ -125,9 +125,9 @@ impl Restore<'_> {
             if place.records == 0 && place.end > present.end.0 {
                 ensure!(
                     self.request.keeps_offsets,
-                    "an earlier attempt has begun to fill it, so add --keep-offsets"
+                    "an earlier attempt has begun to write filler records, so add --keep-offsets"
                 );
-                bail!("others have written to partition {partition} between its fillers");
+                bail!("other producers have written to partition {partition} between its filler records");
             }
         }
         Ok(state)
@@ -163,7 +163,7 @@ impl Restore<'_> {
             return Ok(None);
         }
         if state.foreign_records() > 0 {
-            bail!("others have written to it during an earlier attempt");
+            bail!("other producers have written to it during an earlier attempt");
         }
         let plans = topic.source.plan(topic.source.views()?.into_iter().map(|view| (view, None)))?;
         check_not_truncated(&topic.source, &plans, &mut state, self.observer)?;
@@ -187,8 +187,9 @@ impl Restore<'_> {
             })?;
             if let Some(offset) = missed {
                 bail!(
-                    "the transaction at offset {offset} of partition {partition} has committed since the records behind it were restored. \
-                     With --interim in all attempts but the last, that doesn't happen"
+                    "the transaction at offset {offset} of partition {partition} has committed since the \
+                     records after it were restored. To avoid that, use --interim in all attempts but the \
+                     last"
                 );
             }
             place.next = place.next.min(end.0).max(place.first);
@@ -263,8 +264,8 @@ impl Restore<'_> {
         {
             state.run.doubts_tombstones = true;
             self.observer.warn(format!(
-                "{}: if more than delete.retention.ms lies between this source and that of the last attempt, deleted keys may keep \
-                 their values. A new restore would be exact",
+                "{}: if more than delete.retention.ms has passed between the last attempt's source and this \
+                 one, deleted keys may keep their values. A new restore would be exact",
                 topic.name
             ));
         }
@@ -275,7 +276,7 @@ impl TopicPlan {
     /// Returns the obstacle for a topic that `--resume` can't complete.
     pub(super) fn dead_end(&self, cause: &str) -> anyhow::Error {
         anyhow::anyhow!(
-            "{cause}. The topic is restored anew with --rename {}=NEW, or after its deletion in the destination; {}",
+            "{cause}. Restore the topic from the start with --rename {}=NEW, or delete it in the destination first; {}",
             self.source.topic,
             self.exclusion()
         )

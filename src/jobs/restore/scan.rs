@@ -43,7 +43,7 @@ impl Restore<'_> {
     /// Reads the `offsets` of each lane. Returns the results in the order of the topics. Refused ones are not read.
     pub(super) fn scan(
         &self,
-        topics: &mut [TopicPlan],
+        topics: &[TopicPlan],
         lanes: &[Lane],
         offsets: &[Range<Offset>],
         remarks: &mut Remarks,
@@ -61,11 +61,10 @@ impl Restore<'_> {
         }
         let read = self.read_parts(&parts, &rules)?;
         for ((lane, part), (read, gaps)) in parts.into_iter().zip(read) {
-            let topic = &mut topics[lane.topic];
+            let topic = &topics[lane.topic];
             topic.source.check(&gaps)?;
             remarks.unread.extend(gaps.iter().map(ToString::to_string));
-            let mut scan = if let Part::Described(scan) = part { *scan } else { read };
-            topic.extent.codecs.append(&mut scan.codecs);
+            let scan = if let Part::Described(scan) = part { *scan } else { read };
             scans[lane.topic].entry(lane.partition()).or_default().append(scan);
         }
         Ok(scans)
@@ -190,7 +189,6 @@ impl Work for Scanning {
             let stored = batch.bytes.len();
             scan.old_bytes += stored as u64;
             scan.new_bytes += if codec == Codec::None { stored.max(unpacked_bytes) } else { stored } as u64;
-            scan.codecs.extend((codec != Codec::None).then(|| codec.name()));
         }
         Ok(damage)
     }

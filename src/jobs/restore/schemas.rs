@@ -29,7 +29,7 @@ impl Restore<'_> {
         }
         if !present.know_ids() {
             if source.know_ids() {
-                self.observer.warn("the records keep their schema ids, and no registry of the destination is known to compare them; -o schema_registry=URL names it");
+                self.observer.warn("the records keep their schema ids, which can't be checked without the destination's registry; set -o schema_registry=URL");
                 remarks.steps.push(
                     "Make sure that the applications' registry has the source's schemas under their old ids"
                         .to_owned(),
@@ -39,7 +39,7 @@ impl Restore<'_> {
         }
         if source.shares_registry(present) {
             self.observer.warn(
-                "both sides name the same registry, so the schema ids are taken to be those of that registry",
+                "source and destination use the same registry, so the schema ids are assumed to be valid there",
             );
             return Vec::new();
         }
@@ -88,7 +88,7 @@ impl Restore<'_> {
         if let Some(registration) = registration {
             registration.remarks.take().iter().for_each(|remark| self.observer.warn(remark));
             remarks.unchecked.push(
-                "whether the registry takes the schemas from this user. They are registered before any topic is created".to_owned(),
+                "whether the registry accepts the schemas from this user. They are registered before any topic is created".to_owned(),
             );
         }
         Ok(())
@@ -97,8 +97,8 @@ impl Restore<'_> {
     fn obstacle(&self, topic: &TopicPlan, Conflict { id, is_missing }: Conflict) -> Option<String> {
         let remedy = match id.part {
             Part::Key => format!(
-                "Another id would change a key's partition and its identity. To keep the ids, restore {} before the registry starts, \
-                 or register the schemas in the registry's mode IMPORT",
+                "Another id would change a key's partition and its identity. To keep the ids, restore {} \
+                 before the registry starts, or register the schemas in the registry's IMPORT mode",
                 self.source.options.schemas_topic
             ),
             Part::Value if self.request.registers_schemas => return None,
@@ -166,9 +166,10 @@ impl Restore<'_> {
             ensure!(
                 topic.rest(*partition).start.0 == new_start
                     && scan.end().0.abs_diff(new_start) == scan.records(),
-                "Redpanda's registry takes each record only at the offset in its key (seq), and the offsets would change. \
-                 Add --exclude {}, and name the new registry with -o schema_registry=URL. Then --register-schemas gives the schemas \
-                 new ids. To keep the ids, register them first in the registry's mode IMPORT",
+                "Redpanda's registry takes each record only at the offset in its key (seq), and the offsets \
+                 would change. Add --exclude {}, and name the new registry with -o schema_registry=URL. Then \
+                 --register-schemas gives the schemas new ids. To keep the ids, register them first in the \
+                 registry's IMPORT mode",
                 topic.source.topic
             );
         }

@@ -46,7 +46,10 @@ impl Restore<'_> {
                 Some(present) => self.describe_present(
                     topic,
                     present,
-                    configs.get(&topic.name).context("it is gone")?.clone()?,
+                    configs
+                        .get(&topic.name)
+                        .context("the topic has just been deleted in the destination")?
+                        .clone()?,
                 )?,
                 None => self.choose_replicas(topic)?,
             }
@@ -63,10 +66,12 @@ impl Restore<'_> {
         );
         match self.validator.alter(&topic.name, &ConfigChanges::new()) {
             Err(error) if error.kind() == ErrorKind::NotAuthorized => {
-                bail!("a restore needs the right ALTER_CONFIGS: {error}")
+                bail!("a restore needs the ACL ALTER_CONFIGS: {error}")
             }
             Err(error) if error.kind() == ErrorKind::Unsupported => {
-                bail!("a restore needs Kafka 2.3, and `topicfs copy` doesn't: {error}")
+                bail!(
+                    "a restore needs Kafka 2.3 or later (`topicfs copy` also works with older brokers): {error}"
+                )
             }
             _ => Ok(()),
         }
@@ -84,7 +89,7 @@ impl Restore<'_> {
             self.remote.cluster.add_partitions(&topic.name, topic.next_size(partitions), Intent::Validate)?;
         } else if partitions > wanted {
             self.observer.warn(format!(
-                "{} has {partitions} partitions, and the source {wanted}: producers will put a key elsewhere than before",
+                "{} has {partitions} partitions, but the source has {wanted}: producers may send a key to another partition than before",
                 topic.name
             ));
         }
@@ -175,7 +180,7 @@ impl Restore<'_> {
             return Ok(format!("{fact}. It accepts -o {}:{name}={longest}", topic.name));
         }
         Ok(format!(
-            "{fact}. {} does without it, and -o omit_config={name} does so in all topics",
+            "{fact}. {} leaves it out for this topic, and -o omit_config={name} for all topics",
             omitting(&topic.name, [name])
         ))
     }

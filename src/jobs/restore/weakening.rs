@@ -17,7 +17,7 @@ impl Restore<'_> {
     pub(super) fn warn_of_weakening(&self, topics: &[TopicPlan]) -> Option<String> {
         for (is_new, effect) in [
             (true, "a new topic gets no retention and no compaction"),
-            (false, "a topic keeps the one that it has"),
+            (false, "an existing topic keeps its configuration"),
         ] {
             let unknown = topics.iter().filter(|topic| topic.description.configs.is_none());
             let alike = unknown.filter(|topic| topic.target.present_partitions.is_none() == is_new);
@@ -38,7 +38,7 @@ impl Restore<'_> {
             );
         }
         (!weaker.is_empty())
-            .then(|| format!("Review the settings that the warnings name for {}", some_of(&weaker)))
+            .then(|| format!("Review the settings that the warnings report for {}", some_of(&weaker)))
     }
 }
 
@@ -56,8 +56,11 @@ pub(super) fn unplanned(target: &Target, topic: &str, reported: &[Config]) -> Ve
                     && planned.is_some_and(|planned| planned != value)
             }
         };
-        is_surprise
-            .then(|| format!("{topic} has {name}={value}, which the destination had not told the plan"))
+        is_surprise.then(|| {
+            format!(
+                "{topic} has {name}={value}, which the destination had not reported when the plan was made"
+            )
+        })
     };
     reported.iter().filter_map(warning).collect()
 }

@@ -230,8 +230,8 @@ impl Found<'_> {
         let schemas = if used.is_empty() || all.merged().is_ok() { &all } else { &used };
         *column = Some(schemas.merged().map_err(|misfit| {
             anyhow!(
-                "{}; -o reader_schema=latest reads compatible versions as one. Or choose records of versions that agree, or the type text \
-                 for their JSON, as docs/python.md says",
+                "{}; -o reader_schema=latest reads compatible versions as one. Or select records whose \
+                 versions agree, or use the type text to get their JSON; see docs/python.md",
                 misfit.below(own)
             )
         })?);

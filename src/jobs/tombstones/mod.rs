@@ -73,7 +73,7 @@ impl Interval {
                 "a broker before Kafka 3.1, or with an old message format, may not wait for delete.retention.ms".to_owned()
             }
             (Self::FirstPass(_), Some(limit)) => format!(
-                "delete.retention.ms={} is less than twice the time of reading it, or less than an hour more",
+                "delete.retention.ms={} is less than twice the time it takes to read the topic, or exceeds that time by less than an hour",
                 limit.as_millis()
             ),
         };
