@@ -38,7 +38,7 @@ pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
         args.partitions.iter().find(|text| has_wildcards(text)).filter(|_| !args.dry_run && !args.execute)
     {
         anyhow::bail!(
-            "{pattern}: a pattern may match more than you mean; look at it with --dry-run, and then add --execute"
+            "{pattern}: a pattern may match more than you mean; check it with --dry-run, then use --execute"
         );
     }
     let (source, config) = args.options.load_for(&args.source)?;
@@ -110,7 +110,8 @@ fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
     let without_policy = all.iter().filter(|one| has_no_policy(&one.due)).count();
     if without_policy > 0 {
         eprintln!(
-            "topicfs: no policy is named for {without_policy} of {} partitions: nothing was done to them",
+            "topicfs: {without_policy} of {} partitions were not cleaned, since no policy is set for them; set one \
+             with -o cleanup.policy=...",
             all.len()
         );
     }

@@ -104,17 +104,18 @@ impl Totals {
         );
         if self.needing_quarantine > 0 {
             eprintln!(
-                "topicfs: {} can't be recovered without a place for the cut bytes. Next: topicfs recover --quarantine DIR {source}",
+                "topicfs: {} can't be recovered without a directory for the bytes that are cut off. Next: topicfs \
+                 recover --quarantine DIR {source}",
                 counted(self.needing_quarantine, "partition")
             );
         } else if self.skipped > 0 {
             let skipped = counted(self.skipped, "partition");
             eprintln!(
-                "topicfs: {skipped} could not be checked. Remove the cause that the report names, and run this again"
+                "topicfs: {skipped} could not be checked. Fix the reported cause, and run this command again"
             );
         } else {
             eprintln!(
-                "topicfs: if those are damaged, they need `topicfs salvage`. To check all files: topicfs verify {source}"
+                "topicfs: if those are corrupt, they need `topicfs salvage`. To check all files: topicfs verify {source}"
             );
         }
     }
@@ -141,7 +142,7 @@ fn print_plan(report: ReportArgs, name: &TopicPartition, plan: &Result<Plan, Rec
         Err(error) if report.json => print_json_of(name, json!({"error": error.to_string()})),
         Ok(plan) => {
             println!(
-                "{name}: offsets {} to {}; indexes {would_be}made anew of {}",
+                "{name}: offsets {} to {}; indexes of {} {would_be}rebuilt",
                 plan.start,
                 plan.end,
                 counted(plan.segments(), "segment")

@@ -189,8 +189,8 @@ impl Results {
         let would_be = self.would_be;
         println!("{}: {}", named::text(name), counted(made.segments, "segment"));
         for made in &made.made {
-            let was = if made.was_missing { "missing" } else { "other content" };
-            println!("  {would_be}made: {} ({was})", made.path.display());
+            let was = if made.was_missing { "missing" } else { "differed" };
+            println!("  {would_be}rebuilt: {} ({was})", made.path.display());
         }
         for path in &made.removed {
             println!("  {would_be}removed: {}", path.display());
@@ -200,7 +200,7 @@ impl Results {
         }
         for (path, damage) in &made.damage {
             let (position, len) = (damage.position, damage.len);
-            println!("  damage: {} at {position}: {len} bytes ({})", path.display(), damage.fault);
+            println!("  corrupt: {} at position {position}: {len} bytes ({})", path.display(), damage.fault);
         }
     }
 
@@ -226,7 +226,7 @@ impl Results {
     fn summary(&self) {
         let Self { would_be, partitions, made, right, .. } = self;
         eprintln!(
-            "{}: {} {would_be}made, {right} were right",
+            "{}: {} {would_be}rebuilt, {right} already correct",
             counted(*partitions, "partition"),
             counted(*made, "file")
         );

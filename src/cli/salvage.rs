@@ -38,7 +38,10 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let mut config = config.options;
     let source = crate::reader::opening::open_catalog(&spec, &mut config)?;
     if !source.has_local_files() {
-        bail!("{}: a live cluster has no files to salvage; copy records from a mount of it", args.source);
+        bail!(
+            "{}: a live cluster has no files to salvage; use `topicfs copy` or `topicfs backup`",
+            args.source
+        );
     }
     let plan = plan::plan(&source, &args.partitions, &args.out)?;
     plan::check_destination(&source, &args.out)?;
@@ -55,7 +58,8 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     } else {
         if args.reset_epochs {
             eprintln!(
-                "topicfs: the batches keep their producer ids. In another cluster, a broker may then drop a record that it has confirmed; use --flatten there"
+                "topicfs: the batches keep their producer ids. In another cluster, a broker may then drop a record \
+                 that it has acknowledged; use --flatten there"
             );
         }
         if writing == Writing::Files {
@@ -71,8 +75,8 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     print!("{text}");
     if let Some(partition) = ends.first_overtaken() {
         eprintln!(
-            "topicfs: the broker has compacted {} during the salvage, so keys that were written again meanwhile may be missing. \
-             Other such partitions are not named. Stop the broker, and salvage again with another --out",
+            "topicfs: the broker has compacted {} during the salvage, so keys that were written again meanwhile may be \
+             missing. Other partitions may be affected too. Stop the broker, and salvage again with another --out",
             Printable(&partition.name)
         );
     }
@@ -126,7 +130,7 @@ fn text_of(report: &Report, writing: Writing, verdict: Option<&Verdict>) -> Stri
     let verb = if writing == Writing::Files { "kept" } else { "would keep" };
     let partitions = report.partitions.len();
     let _ = writeln!(text, "{verb} {}, {}", counted(partitions, "partition"), counts(&kept));
-    let _ = writeln!(text, "left {}, {bytes} bytes", counted(pieces, "piece"));
+    let _ = writeln!(text, "skipped {}, {bytes} bytes", counted(pieces, "byte range"));
     text
 }
 
@@ -136,7 +140,7 @@ fn add_partition(text: &mut String, partition: &PartitionReport) {
         write!(text, "{}: kept {}, log start {log_start}, log end {log_end}", Printable(name), counts(kept));
     if kept.absent > 0 {
         let verb = if kept.absent == 1 { "is" } else { "are" };
-        let _ = write!(text, ", {} between {verb} in no batch", counted(kept.absent, "offset"));
+        let _ = write!(text, ", {} in that range {verb} in no batch", counted(kept.absent, "offset"));
     }
     text.push('\n');
     for left in &partition.left {
@@ -144,13 +148,13 @@ fn add_partition(text: &mut String, partition: &PartitionReport) {
         let offsets = left.offsets.map_or_else(|| "no offsets".to_owned(), range);
         let _ = writeln!(
             text,
-            "  left {} at {position}, {bytes} bytes, {offsets}: {}",
+            "  skipped {} at position {position}, {bytes} bytes, {offsets}: {}",
             Printable(file),
             Printable(cause)
         );
     }
     if let (pieces @ 1.., bytes) = partition.more_left {
-        let _ = writeln!(text, "  left {pieces} more pieces, {bytes} bytes");
+        let _ = writeln!(text, "  skipped {pieces} more byte ranges, {bytes} bytes");
     }
     for (first, producer) in &partition.open {
         let _ = writeln!(text, "  open transaction of producer {} since offset {first}", producer.0);

@@ -125,7 +125,7 @@ fn no_partition(source: &str, name: &TopicPartition) -> anyhow::Error {
 fn confirm(is_terminal: bool, mut input: impl BufRead, question: &str) -> anyhow::Result<()> {
     if !is_terminal {
         return Err(anyhow!(
-            "nobody can be asked, since standard input is no terminal: --dry-run says what goes, --yes cuts"
+            "can't ask for confirmation, since standard input is not a terminal; check with --dry-run, then use --yes"
         ));
     }
     write!(Stderr, "{}Type yes to cut it: ", escape_lines(question))?;
@@ -137,14 +137,14 @@ fn confirm(is_terminal: bool, mut input: impl BufRead, question: &str) -> anyhow
 /// The consequences that the user must know before confirming.
 fn warning(directory: &OwnedDirectory, keep: Option<&Path>) -> String {
     let mut text = match keep {
-        Some(keep) => format!("It is kept in {}.\n", keep.display()),
-        None => "It is not kept.\n".to_owned(),
+        Some(keep) => format!("The removed data is saved in {}.\n", keep.display()),
+        None => "The removed data is not saved; --keep DIR saves it.\n".to_owned(),
     };
     if let Some(cluster) = cluster_of(directory) {
         let _ = writeln!(
             text,
-            "{} belongs to a broker of cluster {cluster}: as a follower it fetches from its leader what is cut here;\n\
-             as the leader it makes its followers cut it too.",
+            "{} belongs to a broker of cluster {cluster}: as a follower, it fetches the removed records again from the leader;\n\
+             as the leader, it makes its followers truncate too.",
             directory.path().display()
         );
     }
@@ -182,8 +182,11 @@ fn text(truncation: &Truncation, would_be: &str) -> String {
     );
     let reaches_across = gone.offsets.is_some_and(|(first, _)| first < *to);
     if after.end < *to && reaches_across {
-        let _ =
-            writeln!(text, "  the batch that reaches across {to} goes whole: the log ends at {}", after.end);
+        let _ = writeln!(
+            text,
+            "  the batch that contains offset {to} is removed as a whole: the log ends at {}",
+            after.end
+        );
     } else if after.end < *to {
         let _ =
             writeln!(text, "  no record is between {} and {to}: the log ends at {}", after.end, after.end);
@@ -192,8 +195,8 @@ fn text(truncation: &Truncation, would_be: &str) -> String {
     for (since, producer) in &truncation.open {
         let _ = writeln!(
             text,
-            "  open at the new end: a transaction of producer {} since offset {since}: consumers with read_committed see nothing \
-             behind it until it ends",
+            "  open at the new end: a transaction of producer {} since offset {since}: consumers with read_committed \
+             see nothing after it until it ends",
             producer.0
         );
     }
@@ -215,15 +218,15 @@ fn text_of_gone(gone: &RemovedBatches, segments: usize) -> String {
     }
     match segments {
         0 => {}
-        1 => text.push_str("; a whole segment is among it"),
+        1 => text.push_str("; this includes 1 whole segment"),
         _ => {
-            let _ = write!(text, "; {segments} whole segments are among it");
+            let _ = write!(text, "; this includes {segments} whole segments");
         }
     }
     text.push('\n');
     let (commits, aborts) = (gone.markers.commits, gone.markers.aborts);
     if commits + aborts > 0 {
-        let _ = writeln!(text, "  cut: the ends of {commits} committed and {aborts} aborted transactions");
+        let _ = writeln!(text, "  cut: the markers of {commits} committed and {aborts} aborted transactions");
     }
     text
 }

@@ -34,7 +34,7 @@ pub enum BatchError {
         got: usize,
     },
     /// The magic is not 0, 1 or 2.
-    #[error("magic is {got}, known are 0, 1 and 2")]
+    #[error("unknown message format (magic {got}); expected 0, 1 or 2")]
     Magic {
         /// The stored magic.
         got: i8,

@@ -126,7 +126,7 @@ impl Notes {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::default()),
             bytes => bytes.map_err(|error| disk::failed(&path, "read", error))?,
         };
-        let parse = |()| serde_json::from_slice(&bytes).map_err(|error| format!("it is damaged: {error}"));
+        let parse = |()| serde_json::from_slice(&bytes).map_err(|error| format!("it is corrupt: {error}"));
         check_version(&bytes, VERSION).and_then(parse).map_err(|reason| LogError::NotASource { path, reason })
     }
 

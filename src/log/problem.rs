@@ -67,14 +67,14 @@ macro_rules! kinds {
 }
 
 kinds! {
-    Damaged = "damaged", Problem, "Bytes of a log that belong to no sound batch.";
+    Damaged = "damaged", Problem, "Bytes of a log that belong to no valid batch.";
     UnknownFormat = "unknown-format", Problem, "A batch with a magic or codec that no release up to 4.4 writes.";
     TooLarge = "too-large", Problem, "A file or batch that exceeds the limits for reading.";
-    Misplaced = "misplaced", Problem, "A batch with a right checksum whose offsets don't fit its place.";
-    Overlap = "overlap", Problem, "Batches behind a segment's end that have offsets of the next segment.";
+    Misplaced = "misplaced", Problem, "A batch with a valid checksum whose offsets don't fit its place.";
+    Overlap = "overlap", Problem, "Batches past a segment's end that have offsets of the next segment.";
     TornTail = "torn-tail", Problem, "A log ends within a batch.";
     Zeros = "zeros", Problem, "Zeros at the end of a log that is not written to any more.";
-    BadRecords = "bad-records", Problem, "A batch with a right checksum whose records can't all be read.";
+    BadRecords = "bad-records", Problem, "A batch with a valid checksum whose records can't all be read.";
     LostEnd = "lost-end", Problem, "A log ends before batches that its index knows, or has lost all of its records.";
     Hole = "hole", Problem, "Offsets are missing, and nothing shows that compaction removed them.";
     Name = "name", Problem, "A file name that a broker misreads, or at which it fails.";
@@ -94,7 +94,7 @@ kinds! {
     Gap = "gap", Note, "Offsets are missing, and it is unknown whether compaction removed them.";
     Leftover = "leftover", Note, "A file that a broker removes, or finishes with, when it starts.";
     Copy = "copy", Note, "A segment that isn't shown, because another copy of it is.";
-    Unread = "unread", Note, "Data that was not read yet and may be damaged.";
+    Unread = "unread", Note, "Data that was not read yet and may be corrupt.";
     Missing = "missing", Note, "A file is missing that a broker rebuilds or doesn't need.";
     Preallocated = "preallocated", Note, "Zeros at the end of a sealed segment's index.";
     Overflow = "overflow", Note, "Offsets more than 2^31-1 above the segment's base offset. A broker splits such a segment.";

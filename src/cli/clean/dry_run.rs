@@ -139,7 +139,7 @@ impl Explainer<'_> {
     ) -> Result<(), UpkeepError> {
         let Due { policy, brokers, .. } = &one.due;
         if !one.has_policy() {
-            steps.push("nothing, until a policy is named, as with -o cleanup.policy=...".to_owned());
+            steps.push("nothing, until you set a policy with -o cleanup.policy=...".to_owned());
             return Ok(());
         }
         if survey.is_half_done()? {

@@ -85,7 +85,7 @@ pub(super) fn retention(survey: &Survey, policy: &Policy, now: Timestamp) -> Res
     let (first, behind) = left.split_at_checked(1).unwrap_or_default();
     lines.push(format!("stays  {}: {}", range(first), stay(*stays, survey, from, policy, now)?));
     if !behind.is_empty() {
-        lines.push(format!("stays  {}: segments go from the oldest on", range(behind)));
+        lines.push(format!("stays  {}: older segments must be deleted first", range(behind)));
     }
     Ok(lines)
 }
@@ -115,7 +115,7 @@ fn stay(
         StayReason::NoPolicy => "nothing is deleted".to_owned(),
         StayReason::Empty => "the active segment, and empty".to_owned(),
         StayReason::AboveHighWatermark => {
-            format!("it has offsets that are not below the high watermark {}", survey.high_watermark)
+            format!("it has offsets at or above the high watermark {}", survey.high_watermark)
         }
         StayReason::Unlimited => "retention.ms=-1".to_owned(),
         StayReason::Young { largest } => {
@@ -124,7 +124,10 @@ fn stay(
         }
         StayReason::Future { largest } => {
             let kept = oldest_behind(survey, number, policy, now)?;
-            format!("newest record{active} {}, which is yet to come: it keeps {kept}", at(largest, now))
+            format!(
+                "newest record{active} {}, which is in the future: it blocks the deletion of {kept}",
+                at(largest, now)
+            )
         }
     })
 }
@@ -142,8 +145,8 @@ fn oldest_behind(
         old += usize::from(u64::try_from(age).is_ok_and(|age| Some(age) > policy.retention_ms));
     }
     Ok(match old {
-        0 => "itself and what comes behind it".to_owned(),
-        old => format!("{} behind it that would go", counted(old, "segment")),
+        0 => "this segment and all later ones".to_owned(),
+        old => format!("{} after it", counted(old, "segment")),
     })
 }
 
@@ -203,16 +206,16 @@ fn going(counted: &RoundCounts, first_uncleanable: Offset) -> String {
     let RoundCounts { end, records, without_key, .. } = *counted;
     // The map of keys was full, so another round of compaction would continue from there.
     let at_least = if end < first_uncleanable { "at least " } else { "" };
-    let mut text = format!("; {at_least}{} of {records} records go", counted.gone());
+    let mut text = format!("; {at_least}{} of {records} records are removed", counted.gone());
     if let Some(offset) = without_key {
-        text += &format!(", and all without a key, of which the first is at offset {offset}");
+        text += &format!(", and all without a key (the first is at offset {offset})");
     }
     text
 }
 
 /// Reports the result of retention.
 pub(super) fn retained(retained: &RetentionResult) -> String {
-    format!("deleted {}, {}", counted(retained.segments, "segment"), HumanBytes(retained.bytes))
+    format!("deleted {} ({})", counted(retained.segments, "segment"), HumanBytes(retained.bytes))
 }
 
 /// Reports the result of compaction.
@@ -248,8 +251,8 @@ fn at(largest: LargestTimestamp, now: Timestamp) -> String {
     let time = time.map_or_else(|_| largest.timestamp.to_string(), |time| format!("{time:.0}"));
     let from = match largest.from {
         TimeSource::TimeIndex => "",
-        TimeSource::Log => ", as the log says",
-        TimeSource::File => ", as the file's time says: its records have none",
+        TimeSource::Log => ", read from the log",
+        TimeSource::File => ", from the file's modification time: its records have no timestamps",
     };
     let age = age(largest, now);
     let ago = match u64::try_from(age) {

@@ -28,7 +28,7 @@ use crate::units::{LeaderEpoch, Offset, Position};
 
 /// The number of lost pieces per partition that the report lists. Others are only counted.
 const MAX_LISTED: usize = 10_000;
-const BEHIND_GAP: &str = "the metadata log may have no gap, and there is one before it";
+const BEHIND_GAP: &str = "it comes after missing offsets, and the metadata log must have none";
 
 /// Copies the sound batches of one partition. `progress` is called with the number of bytes read since its last call.
 ///
@@ -144,8 +144,8 @@ impl<'a> Copier<'a> {
         self.end = first.start_offset;
         if covered < self.end {
             self.notes.push(format!(
-                "no sound snapshot has the metadata before offset {}, and Kafka won't start without one; copy the newest .checkpoint \
-                 file of another node",
+                "no valid snapshot has the metadata before offset {}, and Kafka won't start without one; copy the \
+                 newest .checkpoint file of another node",
                 self.end
             ));
         }
@@ -227,7 +227,7 @@ impl<'a> Copier<'a> {
         } else if self.may_have_no_gap() && first > self.end {
             self.leave(place, batch, first, &BEHIND_GAP);
         } else if first < self.end {
-            let cause = format!("offsets below {} are kept already", self.end);
+            let cause = format!("offsets below {} were already copied", self.end);
             self.leave(place, batch, first, &cause);
         } else if let Err(fault) = self.producers.check(&batch.header, &contents) {
             self.leave(place, batch, first, &fault);
@@ -340,7 +340,7 @@ impl<'a> Copier<'a> {
     fn damage(&mut self, file: &str, damage: &Damage, unreadable: &[Stretch]) {
         if let Fault::Swapped { .. } = damage.fault {
             // Both batches are copied, only their order changes.
-            self.notes.push(format!("{file} at {}: {}", damage.position, damage.fault));
+            self.notes.push(format!("{file} at position {}: {}", damage.position, damage.fault));
             return;
         }
         self.bound(damage.expected);
@@ -447,7 +447,7 @@ impl<'a> Copier<'a> {
         let known = self.job.partition.stored_high_watermark().max(self.small.last_snapshot());
         if let Some(known) = known.filter(|known| *known > log_end && self.unbounded.is_none()) {
             let text = format!(
-                "the log went on to {known}, as its high watermark or a snapshot says: that end is lost"
+                "the high watermark or a snapshot shows that the log reached offset {known}: its last records are lost"
             );
             self.notes.push(text);
         } else if self.unbounded.is_none()
@@ -461,7 +461,7 @@ impl<'a> Copier<'a> {
     fn checked_start(&mut self, start: Offset, first_base: Offset, log_end: Offset) -> Offset {
         if start > log_end {
             let text = format!(
-                "log start {start} is behind the log end {log_end}: left out, a broker would delete all"
+                "log start offset {start} is past the log end offset {log_end}: ignored, since a broker would delete all segments"
             );
             self.notes.push(text);
             return first_base;

@@ -68,10 +68,10 @@ impl SmallFiles {
         let is_later = |entry: &ProducerEntry| entry.largest_offset().is_some_and(|last| last >= at);
         match parsed {
             Ok(entries) if entries.iter().any(is_later) => Some(Err(format!(
-                "{name}: knows of offsets behind the one in its name: made anew from the batches"
+                "{name}: has offsets at or after the one in its name: rebuilt from the batches"
             ))),
             Ok(entries) => Some(Ok(Producers::from_snapshot(&entries))),
-            Err(error) => Some(Err(format!("{name}: {error}: made anew from the batches"))),
+            Err(error) => Some(Err(format!("{name}: {error}: rebuilt from the batches"))),
         }
     }
 
@@ -120,7 +120,7 @@ impl SmallFiles {
             read.and_then(|bytes| checkpoint::parse_epochs(&bytes).map_err(|error| error.to_string()));
         match parsed {
             Ok(entries) => self.epochs = Epochs::from_entries(&entries),
-            Err(error) => self.notes.push(format!("{name}: {error}: made anew from the batches")),
+            Err(error) => self.notes.push(format!("{name}: {error}: rebuilt from the batches")),
         }
     }
 
@@ -183,7 +183,7 @@ fn fault_of_batches(path: &Path, limits: Limits) -> std::io::Result<Option<(u64,
                     .then(|| (len, "the snapshot ends without its SNAPSHOT_FOOTER record".to_owned())));
             }
             Step::Damage(damage) | Step::End(Tail::Torn(damage) | Tail::Zero(damage) | Tail::Bad(damage)) => {
-                return Ok(Some((len, format!("at {}: {}", damage.position, damage.fault))));
+                return Ok(Some((len, format!("at position {}: {}", damage.position, damage.fault))));
             }
         }
     }

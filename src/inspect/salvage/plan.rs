@@ -62,7 +62,7 @@ pub struct Job {
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     /// A pattern matches no partition.
-    #[error("{pattern}: no partition has this name; they are named as in `topicfs ls`: orders/0, 'orders/*'")]
+    #[error("{pattern}: no such partition; use names as `topicfs ls` shows them: orders/0, 'orders/*'")]
     NoMatch {
         /// The pattern as the user wrote it.
         pattern: String,
@@ -76,7 +76,7 @@ pub enum PlanError {
         cause: String,
     },
     /// Two replicas of the same partition would get the same directory.
-    #[error("{} and {} would both become {}; name one of them", one.display(), other.display(), directory.display())]
+    #[error("{} and {} would both become {}; select only one of them", one.display(), other.display(), directory.display())]
     Conflict {
         /// The path of one replica.
         one: PathBuf,
@@ -208,7 +208,7 @@ fn leftover(partition: &Partition) -> OmittedFile {
     let name = format!("{}/{}", partition.name.topic, partition.label);
     OmittedFile {
         path: partition.origin.path().to_owned(),
-        cause: format!("not the partition in use; name {name} to take it"),
+        cause: format!("not the current copy of the partition; select {name} to salvage it"),
         name: Some(name),
         weight: Weight::Harmless,
     }

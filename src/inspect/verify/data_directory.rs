@@ -148,9 +148,9 @@ impl DataDirectory {
                 continue;
             };
             let means = match checkpoint.name {
-                names::RECOVERY_POINTS => "recovery point: what is below it had been written to the disk",
-                names::HIGH_WATERMARKS => "high watermark: what is below it had been replicated",
-                _ => "first offset to compact: a broker begins anew",
+                names::RECOVERY_POINTS => "recovery point: the records below it had been flushed to disk",
+                names::HIGH_WATERMARKS => "high watermark: the records below it had been replicated",
+                _ => "first offset to compact: a broker restarts compaction from the log start",
             };
             let cause = format!("{partition}: {offset}, the log ends at {end}; this is the {means}");
             let (position, len) =

@@ -108,14 +108,16 @@ impl Listing {
         let lowest_cleaned = cleaned.map(|(base, _)| *base).min();
         for ((base, state), (path, len)) in &self.unused {
             let why = match state {
-                FileState::Cleaned => "compaction was cut short while it wrote this: a broker removes it",
+                FileState::Cleaned => {
+                    "compaction was interrupted while it wrote this file: a broker removes it"
+                }
                 // Files are renamed from the highest base offset down, so this swap was not complete.
                 FileState::Swap if lowest_cleaned.is_some_and(|lowest| lowest <= *base) => {
-                    "compaction was cut short before all of its files were complete: a broker removes this one, and keeps the \
-                     segments that it was made from"
+                    "compaction was interrupted before all of its files were complete: a broker removes this one, and \
+                     keeps the original segments"
                 }
                 FileState::Swap => {
-                    "compaction was cut short after it wrote this: a broker puts it in its place"
+                    "compaction was interrupted after it wrote this file: a broker completes the swap"
                 }
                 FileState::Live | FileState::Deleted => WAITS,
             };
@@ -134,7 +136,7 @@ impl Listing {
     }
 }
 
-const WAITS: &str = "waits for its removal: a broker removes it";
+const WAITS: &str = "marked for deletion: a broker removes it";
 
 fn leftover(path: &Path, len: u64, why: &str) -> Problem {
     Problem::of_file(path, Kind::Leftover, why).at(Position(0), len)
@@ -148,15 +150,15 @@ fn odd_name(path: &Path, name: &str, len: u64) -> Problem {
     }
     let suffixes = FileType::ALL.map(FileType::suffix);
     if !suffixes.iter().any(|suffix| name.ends_with(suffix)) {
-        return Problem::of_file(path, Kind::Foreign, "no file of a partition: not read")
+        return Problem::of_file(path, Kind::Foreign, "not a file that belongs in a partition: not read")
             .at(Position(0), len);
     }
     let before = name.split('.').next().unwrap_or_default();
     let cause = match before.parse::<i64>() {
         Ok(base) => format!(
-            "a segment's name has 20 digits: not read, and a broker takes it for the segment at {base}"
+            "a segment's name must have 20 digits: not read, and a broker treats it as the segment at offset {base}"
         ),
-        Err(_) => format!("{before:?} is no offset: not read, and a broker that starts fails here"),
+        Err(_) => format!("{before:?} is not an offset: not read, and a broker fails on it at startup"),
     };
     Problem::of_file(path, Kind::Name, cause).at(Position(0), len)
 }

@@ -98,20 +98,22 @@ pub fn contradiction(entries: &[EpochEntry], run: &EpochRun) -> Option<(Option<u
         let start = entries.get(late)?.start_offset;
         return Some((
             Some(late),
-            format!("says epoch {own} from offset {start} on, batches from {} on have it", run.first),
+            format!("says epoch {own} starts at offset {start}, but its batches start at {}", run.first),
         ));
     }
     if said != own {
         let is_missing = after == entries.len() && own > said;
-        let cause =
-            format!("says epoch {said} from offset {start} on, batches from {} on have {own}", run.first);
+        let cause = format!(
+            "says epoch {said} starts at offset {start}, but batches from offset {} on have epoch {own}",
+            run.first
+        );
         return Some(((!is_missing).then_some(at), cause));
     }
     let next = entries.get(after)?;
     let LeaderEpoch(newer) = next.epoch;
     let cause = || {
         format!(
-            "says epoch {newer} from offset {} on, batches up to {} have {own}",
+            "says epoch {newer} starts at offset {}, but batches up to offset {} have epoch {own}",
             next.start_offset, run.last
         )
     };

@@ -46,7 +46,7 @@ impl IndexFile {
         let len = metadata.len();
         let mut bytes = read_data(&file, len).map_err(to_problem)?;
         if bytes.len() > MAX_BYTES {
-            let cause = format!("{len} bytes, more than the {MAX_BYTES} that are read of an index");
+            let cause = format!("the index has {len} bytes, and topicfs reads at most {MAX_BYTES}");
             return Err(Problem::of_file(path, Kind::TooLarge, cause).at(Position(0), len));
         }
         let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -111,7 +111,10 @@ impl IndexFile {
     /// The problem of an incomplete entry at the end. A running writer's entry appears in two parts if it crosses a page.
     pub(super) fn part_of_entry(&self, kind: Kind) -> Option<Problem> {
         let left = self.len % self.entry_len as u64;
-        let cause = format!("the file has {} bytes, an entry has {}", self.len, self.entry_len);
+        let cause = format!(
+            "the file has {} bytes, which is not a multiple of the entry size ({} bytes)",
+            self.len, self.entry_len
+        );
         let at = Position(self.len - left);
         (left > 0 && !may_be_written(&self.path))
             .then(|| Problem::of_file(&self.path, kind, cause).at(at, left))

@@ -100,7 +100,7 @@ impl Indexes {
                 format!("all {unused} entries are zeros: each look-up reads the segment from its start");
             found.add(index.entries(Kind::Index, 0, unused - 1, cause));
         } else if log.is_sealed() && used > 0 && unused > 0 {
-            let cause = format!("{unused} unused entries; a broker cuts them off when it seals a segment");
+            let cause = format!("{unused} unused entries; a broker trims them when it rolls the segment");
             found.add(index.entries(Kind::Preallocated, used, used + unused - 1, cause));
         }
         let verdict = check.finish(log.len, log.next);
@@ -109,7 +109,7 @@ impl Indexes {
         if log.ends_clean {
             let next = log.next;
             let cause = format!(
-                "the log ends before offset {next}, its index knows of {offset} at position {position}"
+                "the log ends before offset {next}, but its index has offset {offset} at position {position}"
             );
             let problem = Problem::of_file(&log.segment.path, Kind::LostEnd, cause);
             found.add(problem.at(Position(log.len), 0).about(next));
@@ -131,16 +131,16 @@ impl Indexes {
         let is_first_of_all = (used, unused, check.largest()) == (0, 1, Timestamp(0));
         if log.is_sealed() && unused > 0 && !is_first_of_all {
             let cause = format!(
-                "{unused} entries are zeros: the last one stands for the segment's largest timestamp, \
-                 so look-ups by time pass over it and retention takes it for old"
+                "{unused} entries are zeros: a broker takes the last one as the segment's largest timestamp, so \
+                 look-ups by time skip the segment and retention treats it as old"
             );
             found.add(index.entries(Kind::TimeIndex, used, used + unused - 1, cause));
         } else if log.is_sealed()
             && let Some((last, largest)) = check.falls_short()
         {
             let cause = format!(
-                "its last timestamp is {last}, the segment's largest is {largest}: \
-                 look-ups between the two pass over it"
+                "its last timestamp is {last}, but the segment's largest is {largest}: look-ups between the two skip \
+                 the segment"
             );
             found.add(index.entries(Kind::TimeIndex, used - 1, used - 1, cause));
         }
@@ -185,7 +185,7 @@ impl Indexes {
         let has_times = self.times.as_ref().is_some_and(|times| times.used() > 3);
         match &self.offsets {
             None if log.len > 0 => {
-                let cause = "there is no such file; a broker that starts makes it from the log";
+                let cause = "there is no such file; a broker rebuilds it from the log at startup";
                 report(FileType::OffsetIndex, cause);
             }
             Some(index) if index.is_empty() && has_times && log.is_sealed() => {
@@ -196,10 +196,14 @@ impl Indexes {
         }
         match &self.times {
             None if log.has_timestamps && log.has_time_indexes => {
-                report(FileType::TimeIndex, "there is no such file; a broker that starts makes an empty one");
+                report(
+                    FileType::TimeIndex,
+                    "there is no such file; a broker creates an empty one at startup",
+                );
             }
             Some(index) if index.is_empty() && log.has_timestamps && log.is_sealed() => {
-                let cause = "it is empty: a broker takes the time of the file for that of its last record";
+                let cause =
+                    "it is empty: a broker uses the segment's modification time as its largest timestamp";
                 report(FileType::TimeIndex, cause);
             }
             _ => {}

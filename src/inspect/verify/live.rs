@@ -165,9 +165,9 @@ impl<'a> Check<'a> {
             if let Some(later) = later {
                 let _ = write!(
                     problem.cause,
-                    "; consumers can go on at offset {later}, though the broker's files may have valid records before it. \
-                     If no other replica is sound, move each group that is stuck here: \
-                     topicfs groups SOURCE GROUP --topic {}/{} --to {later}",
+                    "; consumers can continue at offset {later}, though the broker's files may have valid records \
+                     before it. If no other replica is intact, move each group that is stuck here: topicfs groups \
+                     SOURCE GROUP --topic {}/{} --to {later}",
                     name.topic, name.partition
                 );
             }

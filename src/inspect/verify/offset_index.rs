@@ -305,15 +305,15 @@ impl fmt::Display for Fault {
             }
             Self::Skips { offset, position, largest } => write!(
                 f,
-                "offset {offset} at position {position}, before which there are offsets up to {largest}: \
-                 who looks for one from {offset} on misses them"
+                "offset {offset} at position {position}, but offsets up to {largest} come before that position: a \
+                 look-up from offset {offset} on misses them"
             ),
             Self::OtherOffset { offset, position } => write!(
                 f,
-                "offset {offset} at position {position}, which is neither the first one of the batch there \
-                 nor the last one of any up to the next entry"
+                "offset {offset} at position {position}, which is neither the first offset of the batch there nor the \
+                 last offset of a batch up to the next entry"
             ),
-            Self::Unsorted => f.write_str("those up to the last of it are not in order, or repeated"),
+            Self::Unsorted => f.write_str("out of order or repeated"),
         }
     }
 }

@@ -208,7 +208,7 @@ impl Job {
         let has_id = self.listing.small.iter().any(|(_, name)| *name == names::PARTITION_METADATA);
         if self.is_current && !has_id && self.data_directory.needs_topic_id(&self.partition.name) {
             let path = self.partition.origin.path().join(names::PARTITION_METADATA);
-            let cause = "there is no such file; a broker can't tell of which topic the partition is";
+            let cause = "there is no such file, so a broker doesn't know the partition's topic id";
             if self.partition.origin.directory().is_some() {
                 found.add(Problem::of_file(&path, Kind::Missing, cause));
             }
@@ -273,8 +273,10 @@ impl Job {
             // Batches below the log start need no entry.
             let start = self.partition.log_start().unwrap_or(Offset(0));
             if let Some(run) = runs.find(|run| run.last >= start).filter(|_| self.context.is_clean) {
-                let cause =
-                    format!("there are no entries, batches from {} on have epoch {}", run.first, run.epoch.0);
+                let cause = format!(
+                    "there are no entries, but batches from offset {} on have epoch {}",
+                    run.first, run.epoch.0
+                );
                 found.add(Problem::of_file(path, Kind::Epochs, cause).about(run.first));
             }
             return;
@@ -283,8 +285,10 @@ impl Job {
         if let Some((number, last)) =
             (0..).zip(&entries).last().filter(|(_, last)| is_clean && last.start_offset > end)
         {
-            let cause =
-                format!("epoch {} from offset {} on, the log ends at {end}", last.epoch.0, last.start_offset);
+            let cause = format!(
+                "epoch {} starts at offset {}, but the log ends at {end}",
+                last.epoch.0, last.start_offset
+            );
             found.add(small::epoch_entry(path, bytes, &entries, number, cause));
         }
         for run in runs {

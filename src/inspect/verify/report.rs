@@ -118,7 +118,7 @@ impl ProblemList {
             *counts.of(severity) += count;
         }
         if all > 0 {
-            let cause = format!("and {all} more that are only counted");
+            let cause = format!("and {all} more that are not listed");
             self.kept.push(Problem::of_file(&self.last_file, Kind::More, cause));
         }
         self.kept

@@ -218,8 +218,9 @@ impl SegmentCheck<'_> {
         }
         let is_off = magic == 2 && contents.count > Some(0) && claimed != largest;
         if is_off && header.timestamp_type == TimestampType::CreateTime {
-            let cause =
-                format!("the batch says that its largest timestamp is {claimed}, its records have {largest}");
+            let cause = format!(
+                "the batch header has max timestamp {claimed}, but the largest of its records is {largest}"
+            );
             let note = Problem::of_file(&self.segment.path, Kind::MaxTimestamp, cause);
             self.report.found.add(note.at(position, len).about(first));
         }
@@ -254,7 +255,7 @@ impl SegmentCheck<'_> {
         if last.0.saturating_sub(self.segment.base.0) > i64::from(i32::MAX) && !self.overflows {
             self.overflows = true;
             let cause = format!(
-                "offset {last} is more than {} above the segment's base {}",
+                "offset {last} is more than {} above the segment's base offset {}",
                 i32::MAX,
                 self.segment.base
             );

@@ -120,10 +120,10 @@ pub(super) fn quorum_state(path: &Path, bytes: &[u8]) -> Option<Problem> {
     let cause = match serde_json::from_slice::<QuorumState>(bytes) {
         Err(error) => error.to_string(),
         Ok(QuorumState { data_version, .. }) if !(0..=1).contains(&data_version) => {
-            format!("data_version is {data_version}, known are 0 and 1")
+            format!("unknown data_version {data_version}; expected 0 or 1")
         }
         Ok(QuorumState { leader_epoch, .. }) if leader_epoch < 0 => {
-            format!("leaderEpoch is {leader_epoch}, epochs count from 0")
+            format!("leaderEpoch is {leader_epoch}, but must not be negative")
         }
         Ok(_) => return None,
     };
@@ -160,7 +160,7 @@ pub(super) fn producer_snapshot(path: &Path, bytes: &[u8]) -> Vec<Problem> {
             _ if !seen.insert(id) => format!("producer {} is there twice", id.0),
             (Some(last), Some(end)) if last >= end => {
                 format!(
-                    "producer {} was last seen at offset {last}, the snapshot is of the log before {end}",
+                    "producer {} was last seen at offset {last}, but the snapshot covers only offsets before {end}",
                     id.0
                 )
             }

@@ -200,13 +200,13 @@ impl fmt::Display for Fault {
             }
             Self::Younger { timestamp, offset, larger } => write!(
                 f,
-                "timestamp {timestamp} up to offset {offset}, but there is {larger} before it: \
-                 a look-up between the two misses that"
+                "timestamp {timestamp} up to offset {offset}, but an earlier record has {larger}: a look-up between \
+                 the two misses that record"
             ),
             Self::Beyond { timestamp, offset } => {
-                write!(f, "timestamp {timestamp} at offset {offset}, which is behind the log's end")
+                write!(f, "timestamp {timestamp} at offset {offset}, which is past the end of the log")
             }
-            Self::Unsorted => f.write_str("those up to the last of it are not in order, or repeated"),
+            Self::Unsorted => f.write_str("out of order or repeated"),
         }
     }
 }

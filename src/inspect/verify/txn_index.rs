@@ -173,17 +173,17 @@ fn compare(
     let ProducerId(id) = producer;
     let cause = match (entry, state.open, state.marker) {
         (None, Some(first), _) => format!(
-            "has no entry for the transaction of producer {id} that was aborted at offset {offset} \
-             and has records from {first} on: readers of committed records get them"
+            "has no entry for the transaction of producer {id} that was aborted at offset {offset} and has records \
+             from {first} on: read_committed consumers get them"
         ),
         (Some(entry), Some(first), _) if entry.first_offset > first => format!(
-            "says that the transaction of producer {id} that was aborted at offset {offset} begins at {}, \
-             it has records from {first} on: readers of committed records get them",
+            "says that the transaction of producer {id} that was aborted at offset {offset} begins at {}, but it has \
+             records from {first} on: read_committed consumers get them",
             entry.first_offset
         ),
         (Some(entry), _, Some(marker)) if entry.first_offset <= marker => format!(
-            "says that the transaction of producer {id} that was aborted at offset {offset} begins at {}, \
-             the one before it ends at {marker}: readers of committed records miss that one",
+            "says that the transaction of producer {id} that was aborted at offset {offset} begins at {}, but the \
+             previous one ends at {marker}: read_committed consumers miss that one",
             entry.first_offset
         ),
         _ => return None,
@@ -200,9 +200,9 @@ pub fn judge_alone(base: Offset, entries: &[AbortedTxn]) -> Vec<WrongTxn> {
             version, first_offset: first, last_offset: last, last_stable_offset: stable, ..
         } = *entry;
         let cause = if version != 0 {
-            Some(format!("version is {version}, only 0 is known"))
+            Some(format!("unknown version {version}; expected 0"))
         } else if last < base {
-            Some(format!("the marker's offset {last} is below the segment's base {base}"))
+            Some(format!("the marker's offset {last} is below the segment's base offset {base}"))
         } else if first > last || first.0 < 0 {
             Some(format!("a transaction from offset {first} to {last}"))
         } else if stable > last.next() {

@@ -112,7 +112,7 @@ impl Directory<'_> {
             self.add_made(name, checkpoint::format_offsets(&ends));
         }
         for fault in &topics.source_faults {
-            self.tree.note(0, 0, format!("run {} has met a fault of its source: {fault}", holder.number));
+            self.tree.note(0, 0, format!("run {} found a fault in its source: {fault}", holder.number));
         }
         Ok(())
     }
@@ -156,11 +156,9 @@ fn note(name: &str, topic: &Topic) -> TopicNote {
             )
         }));
     }
-    note.remarks.extend(
-        topic
-            .taken_by
-            .map(|run| format!("{name} is as old as run {}, since later runs have left it out", run.number)),
-    );
+    note.remarks.extend(topic.taken_by.map(|run| {
+        format!("{name} was last saved in run {}, since later runs have left it out", run.number)
+    }));
     note
 }
 

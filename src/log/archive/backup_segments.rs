@@ -295,7 +295,7 @@ impl OpenedSegment {
             if self.lost_from.set(position).is_ok() {
                 let way_out = self.run.way_out(&self.file.path);
                 tracing::warn!(
-                    "{}: this file of the backup is missing or cut{way_out}",
+                    "{}: this file of the backup is missing or truncated{way_out}",
                     self.path().display()
                 );
             }
@@ -327,7 +327,7 @@ impl ReadAt for SegmentContent {
 impl Content for SegmentContent {
     fn fault(&self) -> Option<String> {
         let opened = self.files.slots[self.index].opened.get()?;
-        opened.lost_from.get().map(|_| format!("{} is missing or cut", opened.path().display()))
+        opened.lost_from.get().map(|_| format!("{} is missing or truncated", opened.path().display()))
     }
 
     /// A part of a file is described like the member of a tar file.

@@ -128,7 +128,7 @@ impl Default for ArchiveOptions {
 impl ArchiveOptions {
     /// Call this for a source that is no backup.
     pub(crate) fn refuse_as_of(&self) -> Result<(), LogError> {
-        let reason = "it chooses the run of a backup, and SOURCE is none".to_owned();
+        let reason = "it selects a run of a backup, but SOURCE is not a backup".to_owned();
         self.as_of.as_ref().map_or(Ok(()), |_| Err(LogError::NotASource { path: "-o as_of".into(), reason }))
     }
 }
@@ -394,7 +394,7 @@ fn check_known_kind(file: &SourceFile) -> io::Result<()> {
         return Ok(());
     };
     Err(io::Error::other(format!(
-        "it is packed with {kind}, and topicfs reads only tar, gzip and zstd. Unpack it with `{command}`"
+        "it is compressed with {kind}, and topicfs reads only tar, gzip and zstd. Unpack it with `{command}`"
     )))
 }
 

@@ -209,12 +209,12 @@ impl Content for Extents {
     fn fault(&self) -> Option<String> {
         let Self { len, whole_len, .. } = self;
         (len < whole_len)
-            .then(|| format!("the archive is cut: it has only {len} of this file's {whole_len} bytes"))
+            .then(|| format!("the archive is truncated: it has only {len} of this file's {whole_len} bytes"))
     }
 
     fn stored(&self, path: &Path) -> io::Result<Option<StoredFile>> {
         let packed = || {
-            io::Error::other("a compressed tar file can't be read in pieces; unpack it with gunzip or unzstd")
+            io::Error::other("a compressed tar file can't be read in splits; unpack it with gunzip or unzstd")
         };
         let tar = InTar {
             file: self.tar.stored.clone().ok_or_else(packed)?,

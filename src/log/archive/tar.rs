@@ -55,7 +55,7 @@ pub(super) fn read(tar: TarFile, device: u64, progress: &dyn Fn(u64)) -> io::Res
         let Some(header) = header else {
             if found - position < BLOCK {
                 let cause = format!(
-                    "the archive is cut: it ends at byte {len} without an end marker, so files may be missing"
+                    "the archive is truncated: it ends at byte {len} without an end marker, so files may be missing"
                 );
                 walk.tree.note(position, len - position, cause);
             }
@@ -85,13 +85,13 @@ impl Walk {
             piece.resize(64 * 1024, 0);
         };
         let (start, cause) = match damage {
-            Some(start) => (start, "these bytes belong to no sound header"),
+            Some(start) => (start, "these bytes belong to no valid header"),
             None if position == from || self.is_padding(from..position, header.as_ref()) => {
                 return Ok((position, header));
             }
-            None => (from, "zeros stand in the place of a header"),
+            None => (from, "found zeros instead of a header"),
         };
-        let cause = format!("the archive is damaged: {cause}, so files may be missing");
+        let cause = format!("the archive is corrupt: {cause}, so files may be missing");
         self.tree.note(start, position - start, cause);
         self.pax.clear();
         Ok((position, header))
@@ -156,8 +156,9 @@ impl Walk {
         let end = start.saturating_add(len.div_ceil(BLOCK).saturating_mul(BLOCK));
         if end > self.tar.len {
             let (at, name) = (self.tar.len, name.display());
-            let cause =
-                format!("the archive is cut: it ends at byte {at}, within {name}. Later files are missing");
+            let cause = format!(
+                "the archive is truncated: it ends at byte {at}, within {name}. Later files are missing"
+            );
             self.tree.note(at, 0, cause);
         }
         end
@@ -166,7 +167,7 @@ impl Walk {
     fn extend(&mut self, entry_type: EntryType, start: u64, len: u64) -> io::Result<()> {
         if len > MAX_EXTENSION_BYTES {
             return Err(io::Error::other(format!(
-                "the header at byte {start} has {len} bytes, which is above the limit"
+                "the header at byte {start} has {len} bytes, which is above the limit of {MAX_EXTENSION_BYTES} bytes"
             )));
         }
         let mut bytes = vec![0; usize::try_from(len).unwrap_or(0)];
@@ -180,7 +181,7 @@ impl Walk {
                 self.pax.extend(std::iter::from_fn(|| next_pax_field(&mut rest)));
                 if rest.iter().any(|byte| *byte != 0) && start.saturating_add(len) <= self.tar.len {
                     let cause =
-                        "the archive is damaged: a pax header is malformed, so a file may have a wrong name";
+                        "the archive is corrupt: a pax header is malformed, so a file may have a wrong name";
                     self.tree.note(start, len, cause.to_owned());
                 }
             }

@@ -46,7 +46,7 @@ pub(super) fn read(
     let (copy, damage) = unpack(packed, packing, cache, show)?;
     let mut tree = members(copy.try_clone()?)?;
     match damage {
-        Some(cause) => tree.note(0, 0, format!("the archive is damaged or cut: {cause}")),
+        Some(cause) => tree.note(0, 0, format!("the archive is corrupt or truncated: {cause}")),
         None if tree.faults.is_empty() => cache.keep_whole(&copy, &name),
         None => {}
     }
@@ -98,8 +98,8 @@ fn check_room(written: u64, read: u64, packed_len: u64, room: u64) -> io::Result
         false => return Ok(()),
     };
     let message = format!(
-        "it needs {need} bytes, and the cache has room for {room}. Raise unpack_limit, choose a larger disk with cache_dir, \
-         or use gunzip or zstd -d: a plain tar file needs no room"
+        "unpacking needs {need} bytes, and the cache has room for {room}. Raise unpack_limit, choose a larger disk \
+         with cache_dir, or use gunzip or zstd -d: a plain tar file needs no room"
     );
     Err(io::Error::new(ErrorKind::StorageFull, message))
 }

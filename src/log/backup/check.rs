@@ -77,7 +77,7 @@ fn check_summaries(store: &Store, run: &Run) -> Vec<Problem> {
         Ok(mut summaries) => summaries.drop_damaged(store, |_| true),
         Err(damage) => vec![damage],
     };
-    let cause = "a summary is missing or corrupt. That costs only time, and a later run makes it again";
+    let cause = "a summary is missing or corrupt. That costs only time, and a later run rebuilds it";
     let file_of = |error| problem(store, error).file;
     damage.into_iter().map(|error| Problem::of_file(&file_of(error), Kind::Missing, cause)).collect()
 }
@@ -89,7 +89,7 @@ fn check_manifest(store: &Store, number: RunNumber) -> (Option<Run>, Vec<Problem
     for key in [&names::manifest(number), &copy] {
         let bytes = store.get(key);
         if *key == copy && matches!(bytes, Ok(None)) {
-            let cause = "the copy of a manifest is missing, as after a crash right behind the commit";
+            let cause = "the copy of a manifest is missing, as after a crash right after the commit";
             problems.push(Problem::of_file(&store.root.join(key), Kind::Missing, cause));
             continue;
         }

@@ -98,7 +98,7 @@ fn is_unsupported(error: &io::Error) -> bool {
 
 /// Some FUSE file systems, such as older versions of `rclone mount`, answer a hard link with EIO. On a disk that means damage.
 fn explain_naming(error: io::Error, draft: &Path) -> io::Error {
-    const LACK: &str = "neither hard links nor a rename that refuses a taken name";
+    const LACK: &str = "neither hard links nor a rename that refuses to overwrite";
     let is_fuse = || rustix::fs::statfs(draft).is_ok_and(|found| found.f_type == FUSE_MAGIC);
     if error.raw_os_error() == Some(libc::EIO) && is_fuse() {
         return io::Error::other(format!(

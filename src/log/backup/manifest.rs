@@ -173,7 +173,7 @@ impl std::fmt::Display for Verdict {
 
 impl Default for Verdict {
     fn default() -> Self {
-        Self::unknown("an earlier release has taken the run")
+        Self::unknown("the run was made by an earlier release of topicfs")
     }
 }
 
@@ -197,7 +197,7 @@ impl Run {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
         Self::check_not_newer(bytes)?;
-        let damaged = |error| format!("it is damaged: {error}");
+        let damaged = |error| format!("it is corrupt: {error}");
         let envelope: Envelope<'_> = serde_json::from_slice(bytes).map_err(damaged)?;
         if envelope.version != VERSION || crc32c(envelope.run.get().as_bytes()) != envelope.crc32c {
             return Err("it was changed: its checksum is wrong".to_owned());

@@ -118,10 +118,13 @@ impl OpenRun {
     /// Returns the verdict on these topics together.
     pub(crate) fn verdict<'a>(&self, mut topics: impl Iterator<Item = &'a str>) -> Verdict {
         let doubt = |name: &str| {
-            let is_older = self.stamp != self.holder.stamp()
-                || self.topics.current.get(name).is_some_and(|topic| topic.taken_by.is_some());
-            if is_older {
-                return Some(format!("{name} is of an earlier run than {}", self.holder.number));
+            let taken_by = self.topics.current.get(name).and_then(|topic| topic.taken_by);
+            let removed = (self.stamp != self.holder.stamp()).then_some(self.stamp);
+            if let Some(older) = taken_by.or(removed) {
+                return Some(format!(
+                    "consistency not checked, since {name} was last saved in run {}",
+                    older.number
+                ));
             }
             self.doubts.get(name).map(|warning| format!("{name}: {warning}"))
         };
@@ -200,7 +203,7 @@ impl OpenRun {
     pub(crate) fn history_advice(&self) -> Gap {
         let history = self.runs.store.root.join(names::HISTORY);
         let text = format!(
-            "only run {} is read, and earlier runs may have older records. The SOURCE {} has those of all runs",
+            "only run {} is read, and earlier runs may have older records. Use the SOURCE {} to read all runs",
             self.stamp.number,
             history.display()
         );
@@ -282,14 +285,14 @@ fn remains_of_deleted(runs: &Runs, wanted: Wanted) -> Result<(Stamp, Topics), Lo
         Wanted::AsOf(time) => stamp.time_ms <= time,
     };
     let Some(stamp) = former.iter().map(|former| former.last_run).rfind(is_wanted) else {
-        let which = if matches!(wanted, Wanted::AsOf(_)) { "run as old as as_of" } else { "such run" };
+        let which = if matches!(wanted, Wanted::AsOf(_)) { "run at or before as_of" } else { "such run" };
         return Err(runs
             .store
             .fault("", format!("the backup has no {which}; `topicfs backup --list` shows its runs")));
     };
     former.retain(|former| former.last_run == stamp);
     tracing::warn!(
-        "run {} was removed. Only the topics and partitions whose last state it had are left of it",
+        "run {} was removed. It still has only the topics and partitions that were deleted, truncated or left out after it",
         stamp.number
     );
     for FormerTopic { topic, .. } in former.iter_mut().filter(|former| !former.is_whole()) {

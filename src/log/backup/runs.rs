@@ -64,7 +64,7 @@ impl Runs {
         match Self::open(store)? {
             runs if runs.last > 0 => Ok(runs),
             _ if store.is_backup()? => Err(store.fault("", "no run of this backup has finished yet")),
-            _ => Err(store.fault("", format!("this is no backup: it has no file {BACKUP_MARK}"))),
+            _ => Err(store.fault("", format!("this is not a backup: it has no file {BACKUP_MARK}"))),
         }
     }
 
@@ -268,7 +268,10 @@ impl Store {
     }
 
     pub(crate) fn overtaken(&self, run: RunNumber) -> LogError {
-        self.fault("", format!("another writer has committed run {run} first, so this one doesn't count"))
+        self.fault(
+            "",
+            format!("another writer has committed run {run} first, so this run is not part of the backup"),
+        )
     }
 }
 

@@ -30,7 +30,7 @@ impl RunScope {
         if selected.is_empty() {
             return Err(runs
                 .store
-                .fault("", "no kept run lies in this period; `topicfs backup --list` shows all runs"));
+                .fault("", "the backup has no run in this period; `topicfs backup --list` shows all runs"));
         }
         Ok(selected)
     }
@@ -55,7 +55,10 @@ pub(crate) fn last_begun_by(runs: &Runs, time: Timestamp) -> Result<Option<RunNu
         let is_behind = own < run.times.previous() && run.times.previous() <= next_time;
         match (own <= time, is_behind) {
             (true, false) => return Ok(Some(run.number)),
-            (true, true) => tracing::warn!("as_of skips run {}, whose clock was behind", run.number),
+            (true, true) => tracing::warn!(
+                "as_of skips run {}, whose start time is before that of the previous run",
+                run.number
+            ),
             (false, _) => next_time = own,
         }
     }

@@ -130,7 +130,7 @@ impl Store {
 
     fn path_of(&self, key: &str) -> Result<PathBuf, LogError> {
         if key.split('/').any(|part| ["", ".."].contains(&part)) {
-            return Err(self.fault("", format!("it names the file {key}, which lies outside")));
+            return Err(self.fault("", format!("it refers to the file {key}, which is outside the backup")));
         }
         Ok(self.root.join(key))
     }
@@ -144,7 +144,7 @@ impl Store {
         let path = self.root.join(&file.path);
         match StoredFile::of(&path).map_err(|error| failed(&path, "stat", error))? {
             Some(stored) if stored.bytes != file.bytes => {
-                Err(self.fault(&file.path, "this file of the backup is cut"))
+                Err(self.fault(&file.path, "this file of the backup is truncated"))
             }
             stored => Ok(stored),
         }

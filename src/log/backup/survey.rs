@@ -257,7 +257,9 @@ impl Listing {
                 (true, false) if run.check.is_none() => (copy.path, Replaceable::FirstCopy(document.clone())),
                 (true, false) => (copy.path, Replaceable::Document(document.clone())),
                 (false, false) => {
-                    return Err(store.fault(&document.path, "this file of the backup is missing or cut"));
+                    return Err(
+                        store.fault(&document.path, "this file of the backup is missing or truncated")
+                    );
                 }
             };
             missing.insert(path, replaceable);

@@ -97,7 +97,7 @@ impl Tail {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// The entry is longer than the rest of the file.
-    #[error("the entry needs {need} bytes, the file has {left} left")]
+    #[error("the batch needs {need} bytes, but the file has only {left} left")]
     Torn {
         /// The length that the entry needs, in bytes.
         need: u64,
@@ -105,7 +105,7 @@ pub enum Fault {
         left: u64,
     },
     /// The size field is too small for any entry.
-    #[error("an entry can't have {size} bytes")]
+    #[error("invalid batch size: {size} bytes")]
     Size {
         /// The size as stored.
         size: i32,
@@ -122,7 +122,9 @@ pub enum Fault {
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// Either this batch or the sound batches after it have wrong offsets.
-    #[error("offsets {first} to {last} are out of place: sound batches behind it go on from {expected}")]
+    #[error(
+        "offsets {first} to {last} are out of place: the valid batches after this one continue at {expected}"
+    )]
     OutOfPlace {
         /// The batch's first offset.
         first: Offset,
@@ -132,7 +134,9 @@ pub enum Fault {
         expected: Offset,
     },
     /// The batch has changed places with the one before it, and was already returned.
-    #[error("offsets {first} to {last} changed places with the batch at {front}, and are read before it")]
+    #[error(
+        "offsets {first} to {last} changed places with the batch at position {front}, and are read before it"
+    )]
     Swapped {
         /// The batch's first offset.
         first: Offset,
@@ -142,9 +146,7 @@ pub enum Fault {
         front: Position,
     },
     /// The batch's offsets are repeated, or belong to the next segment.
-    #[error(
-        "offsets {first} to {last} don't fit here: {expected} or higher, and below {below}, was expected"
-    )]
+    #[error("offsets {first} to {last} don't fit here: expected {expected} or higher, and below {below}")]
     Order {
         /// The batch's first offset.
         first: Offset,

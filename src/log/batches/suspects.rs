@@ -43,7 +43,7 @@ pub enum Doubt {
     },
     /// Length or magic are damaged. The checksum confirms the other bytes that it covers.
     #[error(
-        "size is {size} and magic {magic}, the checksum is right for size {right_size} and magic {right_magic}"
+        "size is {size} and magic {magic}, but the checksum matches size {right_size} and magic {right_magic}"
     )]
     Frame {
         /// The stored size.

@@ -89,7 +89,7 @@ pub enum ProducerFault {
         since: Offset,
     },
     /// The control batch of a producer is no transaction marker.
-    #[error("a control batch of producer {} is no transaction marker", producer.0)]
+    #[error("a control batch of producer {} is not a transaction marker", producer.0)]
     NoMarker {
         /// The producer of the batch.
         producer: ProducerId,

@@ -156,7 +156,7 @@ impl MetadataLog {
             self.read = self.newest_snapshot();
             if self.read.next < first {
                 let cause = format!(
-                    "what the cluster says of topics is not known from offset {} to {first}, where the log begins",
+                    "the cluster's metadata is missing from offset {} to {first}, where the log begins",
                     self.read.next
                 );
                 self.read.add_problem(Problem::of_file(&self.directory, Kind::Metadata, cause));
@@ -252,7 +252,7 @@ fn snapshot(path: &Path, limits: Limits) -> Result<Replay, String> {
     loop {
         match scanner.step().map_err(|error| error.to_string())? {
             Step::Batch { batch, .. } => last = apply(&batch, Offset(0), &mut decoder, limits, &mut replay)?,
-            Step::Damage(damage) => return Err(format!("at {}: {}", damage.position, damage.fault)),
+            Step::Damage(damage) => return Err(format!("at position {}: {}", damage.position, damage.fault)),
             Step::End(Tail::Clean) if last == Some(ControlType::SnapshotFooter) => return Ok(replay),
             Step::End(_) => return Err("the snapshot ends without its SNAPSHOT_FOOTER record".to_owned()),
         }

@@ -104,13 +104,13 @@ impl Partition {
         }
         let cause = if *is_proven { Some(Cause::Lost) } else { self.cause_of_hole(segment)? };
         Ok(cause.map(|cause| {
-            let missing = format!("offsets {} to {} are missing behind it", end.next_offset, below.plus(-1));
+            let missing = format!("offsets {} to {} are missing after it", end.next_offset, below.plus(-1));
             let (kind, text) = match cause {
                 Cause::Lost => (Kind::Hole, missing),
                 _ => (
                     Kind::Gap,
                     format!(
-                        "{missing}, and no {} tells whether compaction removed them",
+                        "{missing}, and no {} shows whether compaction removed them",
                         names::CLEANER_OFFSETS
                     ),
                 ),
@@ -216,10 +216,10 @@ impl Partition {
     fn doubt_about(&self, witness: &str, segments: usize) -> Option<&'static str> {
         match (witness, segments) {
             (names::HIGH_WATERMARKS, 1) if self.is_newer_than_checkpoints()? => {
-                Some("That file is older than the partition, so it may mean a deleted topic of this name")
+                Some("That file is older than the partition, so it may refer to a deleted topic of this name")
             }
             (names::LEADER_EPOCHS, 1..) => {
-                Some("A broker also leaves that if it is killed right after a truncation")
+                Some("This also happens if a broker is killed right after a truncation")
             }
             _ => None,
         }

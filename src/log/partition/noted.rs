@@ -32,7 +32,7 @@ impl Partition {
             });
             let unfinished = note.copies.iter().filter(|(_, copy)| !copy.is_finished).map(|(source, _)| {
                 let topic = &self.name.topic;
-                let text = format!("the copy of {source} into {topic} has not finished, so records may be missing; `topicfs copy --resume` goes on");
+                let text = format!("the copy of {source} into {topic} has not finished, so records may be missing; continue it with `topicfs copy --resume`");
                 Gap::new(Cause::Lost, Problem::of_file(directory, Kind::Unfinished, text))
             });
             let warnings = note.warnings.iter().map(|text| Gap::at(self.name.topic.as_ref(), Cause::Unexplained, text));
@@ -42,7 +42,7 @@ impl Partition {
             vec![Gap::at(
                 directory,
                 Cause::Unreadable,
-                format!("it is not known whether the copies here are whole: {error}"),
+                format!("it is not known whether the copies here are complete: {error}"),
             )]
         })
     }

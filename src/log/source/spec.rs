@@ -66,7 +66,7 @@ pub(crate) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogErro
     };
     if properties.get("log.dirs").or_else(|| properties.get("log.dir")).is_none() {
         let is_client = properties.get("bootstrap.servers").is_some();
-        let reason = if is_client { CLUSTER_HAS_NO_FILES } else { "names neither log.dirs nor log.dir" };
+        let reason = if is_client { CLUSTER_HAS_NO_FILES } else { "sets neither log.dirs nor log.dir" };
         return Err(not_a_source(path, reason));
     }
     paths.extend(data_directories_of(&properties));
@@ -101,7 +101,7 @@ pub(crate) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
             format!("no such file or directory{}", meant.or(bucket).unwrap_or_default())
         }
         std::io::ErrorKind::PermissionDenied if source.raw_os_error().is_some() => {
-            "permission denied: mount as the broker's user or as root, or give this user read access"
+            "permission denied: run topicfs as the broker's user or as root, or give this user read access"
                 .to_owned()
         }
         _ => source.to_string(),

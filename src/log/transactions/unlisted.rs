@@ -66,7 +66,7 @@ impl Unlisted {
                     Step::End(Tail::Clean) => break,
                     // As for every reader, the segment's index stands in for damaged markers. So this is only a warning.
                     Step::Damage(_) | Step::End(_) => {
-                        return Ok(self.doubt(segment, Cause::Unexplained, "damaged bytes"));
+                        return Ok(self.doubt(segment, Cause::Unexplained, "corrupt bytes"));
                     }
                 };
                 let event = TxnEvent::of(&batch, &mut decoder, &segment.limits());
@@ -83,7 +83,7 @@ impl Unlisted {
                 }
             }
             if let Some(hole) = partition.hole_behind(segment)? {
-                return Ok(self.doubt(segment, hole.cause(), "the offsets that are missing behind it"));
+                return Ok(self.doubt(segment, hole.cause(), "the offsets that are missing after it"));
             }
         }
         Ok(None)

@@ -34,7 +34,10 @@ pub fn check<P: AsRef<Path>>(path: &Path, sources: &[P]) -> Result<(), Destinati
     for source in sources.iter().map(AsRef::as_ref) {
         let source = files::real(source);
         if real.starts_with(&source) || source.starts_with(&real) {
-            return refuse(format!("the source {} must not share a directory with it", source.display()));
+            return refuse(format!(
+                "overlaps with the source {}: choose a directory outside of it",
+                source.display()
+            ));
         }
     }
     if let Some(above) = real.ancestors().find(|above| is_data_directory(above)) {
@@ -54,10 +57,10 @@ pub fn check<P: AsRef<Path>>(path: &Path, sources: &[P]) -> Result<(), Destinati
     }
     match files::read_dir(path).map(|mut entries| entries.next()) {
         Ok(None) => Ok(()),
-        Ok(Some(_)) if path.join(UNFINISHED).exists() => {
-            refuse("has what an interrupted salvage left: remove it, or name a new directory".to_owned())
-        }
-        Ok(Some(_)) => refuse("is not empty: name a new directory, or an empty one".to_owned()),
+        Ok(Some(_)) if path.join(UNFINISHED).exists() => refuse(
+            "holds the output of an interrupted salvage: remove it, or choose a new directory".to_owned(),
+        ),
+        Ok(Some(_)) => refuse("is not empty: choose a new or empty directory".to_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => refuse(error.to_string()),
     }
@@ -87,7 +90,7 @@ fn real_path(path: &Path) -> io::Result<PathBuf> {
     let there = path.ancestors().find(is_there).unwrap_or(Path::new("/"));
     let missing = path.strip_prefix(there).unwrap_or(Path::new(""));
     if missing.components().any(|part| part == Component::ParentDir) {
-        return Err(io::Error::other("goes up from a directory that isn't there"));
+        return Err(io::Error::other("has `..` after a directory that doesn't exist"));
     }
     Ok(there.canonicalize()?.join(missing))
 }

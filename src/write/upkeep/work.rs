@@ -55,7 +55,7 @@ pub enum UpkeepError {
     #[error(transparent)]
     Append(#[from] AppendError),
     /// A compaction was interrupted while it replaced segments.
-    #[error("{}: segments were replaced half-way; unmount, and mount again: that recovers the log", path.display())]
+    #[error("{}: a compaction was interrupted while it replaced segments; unmount and mount again to recover the log", path.display())]
     HalfDone {
         /// The partition's directory.
         path: PathBuf,

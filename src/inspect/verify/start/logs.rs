@@ -70,7 +70,7 @@ pub(super) fn check(
     if let Some(link) = node.current_logs().find(|log| log.path.is_symlink()) {
         let link = link.path.display();
         prediction.unknown(format!(
-            "The segments behind links such as {link}, unless you pass -o follow_symlinks."
+            "The segments that links such as {link} point to, unless you pass -o follow_symlinks."
         ));
     }
 }

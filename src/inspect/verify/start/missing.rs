@@ -127,7 +127,7 @@ fn lone_future(disk: &Disk, future: &Log, assignment: &Assignment, own: i32, pre
     let current = disk.path.join(future.name.to_string());
     prediction
         .add(&future.path, effect, format!("{} is missing, and the broker {fate}", future.name))
-        .advise(format!("{LOOK_FOR_DISKS} If the partition is gone, give its name to the copy."))
+        .advise(format!("{LOOK_FOR_DISKS} If the partition is gone, rename the copy to take its place."))
         .run(format!("mv -iT {} {}", quoted(&future.path), quoted(current)));
 }
 

@@ -175,11 +175,11 @@ impl Quorum {
         self.is_alone = self.has_only(config);
         if let Some((path, position)) = cut.filter(|_| lost > 0 && self.is_alone) {
             let cause = format!(
-                "the only controller cuts its metadata log at position {position}, and forgets all later changes"
+                "the only controller truncates its metadata log at position {position}, and loses all later changes"
             );
             let remedy = format!(
                 "{RESTORE} Without one, start the node on a copy from `topicfs salvage`, which keeps what a controller \
-                 can use, and names the lost topics."
+                 can use, and reports the lost topics."
             );
             prediction.add(&path, Effect::Loss(vec![(log.name.clone(), Some(lost))]), cause).advise(remedy);
         }

@@ -35,7 +35,7 @@ pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Predictio
                 continue;
             }
             (None, None) => "the partition has no topic id".to_owned(),
-            (None, Some(id)) => format!("the metadata has another id than {id} for this topic"),
+            (None, Some(id)) => format!("the metadata has a topic id other than {id} for this topic"),
         };
         let cause = format!("{cause}, so the broker sets it aside as -stray");
         advise_topic_id(log, Some(quorum), prediction.add(&id_file, Effect::loss_of([log]), cause));

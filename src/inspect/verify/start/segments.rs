@@ -113,7 +113,7 @@ fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &
         let lost = later + len.saturating_sub(cut.position.0 + cut.len);
         if lost > 0 {
             let cause = format!(
-                "log recovery cuts at position {}, and deletes the valid batches after it",
+                "log recovery truncates at position {}, and deletes the valid batches after it",
                 cut.position
             );
             advise_salvage(
@@ -163,7 +163,7 @@ pub(super) fn active_segment(log: &Log, evidence: &Evidence, prediction: &mut Pr
     } else if log.kind != DirKind::Current {
         return None;
     } else if position == start {
-        let cause = "the last index entry leads to no batch, so the broker takes the segment for empty";
+        let cause = "the last index entry points to no batch, so the broker treats the segment as empty";
         (Effect::Loss(vec![(log.name.clone(), Some(len))]), cause.to_owned())
     } else if position < len {
         (Effect::Risk, "the broker appends after an incomplete batch, where consumers can't read".to_owned())

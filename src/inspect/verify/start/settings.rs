@@ -29,7 +29,7 @@ pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
 fn fault_of_id(config: &Config) -> Option<String> {
     let Some(id) = config.id_text() else { return Some("node.id is not set".to_owned()) };
     if config.id.is_none() {
-        return Some(format!("node.id is {id}, but must be a number from 0 on"));
+        return Some(format!("node.id is {id}, but must be a number of 0 or more"));
     }
     let other = config.get("broker.id").filter(|other| other.parse().ok() != config.id)?;
     Some(format!("node.id is {id}, but broker.id is {other}"))
@@ -41,7 +41,7 @@ fn fault_of_roles(config: &Config) -> Option<(&'static str, &'static str)> {
     let is_voter =
         voters.iter().any(|voter| voter.split_once('@').and_then(|(id, _)| id.parse().ok()) == config.id);
     Some(if config.list("process.roles").iter().any(|role| !["broker", "controller"].contains(role)) {
-        ("process.roles has an unknown role", "Name broker, controller or both.")
+        ("process.roles has an unknown role", "Set it to broker, controller or both.")
     } else if config.get("controller.listener.names").is_none() {
         ("controller.listener.names is not set", "Set it as on the controllers.")
     } else if voters.is_empty() && config.get("controller.quorum.bootstrap.servers").is_none() {
@@ -53,7 +53,7 @@ fn fault_of_roles(config: &Config) -> Option<(&'static str, &'static str)> {
         ("this controller's id is not in controller.quorum.voters", "Correct that list, or process.roles.")
     } else if !config.is_controller && is_voter {
         (
-            "this node is no controller, but its id is in controller.quorum.voters",
+            "this node is not a controller, but its id is in controller.quorum.voters",
             "Correct that list, or process.roles.",
         )
     } else {

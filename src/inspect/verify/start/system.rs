@@ -24,7 +24,7 @@ const MAX_MAP_COUNT: &str = "/proc/sys/vm/max_map_count";
 
 pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
     let user = user_of(node);
-    prediction.unknown(format!("The broker's user and groups. The owners of the files suggest user {user}, who is taken to be in all their groups."));
+    prediction.unknown(format!("The broker's user and groups. The owners of the files suggest user {user}, who is assumed to be in all their groups."));
     for disk in node.disks.iter().take(if node.config.is_broker { usize::MAX } else { 1 }) {
         if user != ROOT {
             permissions(disk, user, prediction);
@@ -55,9 +55,12 @@ fn permissions(disk: &Disk, user: u32, prediction: &mut Prediction) {
             .add(
                 parent,
                 Effect::offline(disk),
-                format!("user {user} may not pass through this to {}", disk.path.display()),
+                format!(
+                    "user {user} lacks the execute permission on this directory, and can't reach {}",
+                    disk.path.display()
+                ),
             )
-            .advise("If the broker runs as this user, let it pass.")
+            .advise("If the broker runs as this user, grant that permission.")
             .run(format!("chmod a+x {}", quoted(parent)));
     }
     let top = [(names::LOCK, READ_WRITE), (names::META_PROPERTIES, READ)].into_iter();
@@ -75,7 +78,7 @@ fn permissions(disk: &Disk, user: u32, prediction: &mut Prediction) {
     let directory = quoted(disk.path.join(""));
     prediction
         .add(&first, Effect::offline(disk), format!("user {user} may not {verb} this{more}"))
-        .advise("If the broker runs as this user, give the files to it.")
+        .advise("If the broker runs as this user, make it the owner of the files.")
         .run(format!("chown -R {user} {directory} && chmod -R u+rwX {directory}"));
 }
 

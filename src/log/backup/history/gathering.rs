@@ -90,8 +90,8 @@ fn add_runs(
 
 fn too_large(runs: &Runs) -> LogError {
     let reason = format!(
-        "these topics have more than {MAX_SEGMENTS} segments, which is the limit. \
-         A command that names existing topics without wildcards opens only those"
+        "these topics have more than {MAX_SEGMENTS} segments, which is the limit. Select fewer topics by their exact \
+         names, without wildcards"
     );
     runs.store.fault(names::HISTORY, reason)
 }

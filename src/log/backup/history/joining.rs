@@ -102,8 +102,8 @@ fn valid_parts<'a>(
         }
         warnings.extend(stretch.unconfirmed.map(|(run, end)| {
             format!(
-                "partition {} may show records before offset {end} that an unclean election has cut. Retention had deleted all \
-                 records of run {run} before the next run could compare them",
+                "partition {} may show records before offset {end} that an unclean leader election has truncated. \
+                 Retention had deleted all records of run {run} before the next run could compare them",
                 stretches.name.partition
             )
         }));
@@ -209,7 +209,7 @@ impl Joining<'_> {
                     }
                     None => self.add_hole(
                         part.clone(),
-                        "two runs have other batches here, and these can't be divided",
+                        "two runs have different batches here, and these can't be split",
                     ),
                 }
                 if whole_batches.is_none() {

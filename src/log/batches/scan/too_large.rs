@@ -13,7 +13,7 @@ use crate::units::Position;
 
 /// A batch whose checksum is right, and that a limit keeps from being read.
 #[derive(Debug, thiserror::Error)]
-#[error("at {position}: {fault}. Its checksum is right: raise that option")]
+#[error("at position {position}: {fault}. Its checksum is valid, so raise that option")]
 pub(crate) struct TooLarge {
     position: Position,
     fault: Fault,

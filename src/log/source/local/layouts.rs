@@ -26,8 +26,7 @@ pub(crate) fn roots_in(path: &Path) -> Result<Vec<PathBuf>, LogError> {
     let mut backups = Vec::new();
     while let Some(directory) = left.pop() {
         if files::is_file(&directory.join(names::BACKUP_MARK)) {
-            backups
-                .push(format!("{} is a backup, which is read only if SOURCE names it", directory.display()));
+            backups.push(format!("{} is a backup; pass that path as SOURCE to read it", directory.display()));
             continue;
         }
         if is_of_store(&directory) {
@@ -88,7 +87,7 @@ fn refusal(files: &[PathBuf]) -> String {
     let tars: Vec<_> = tars.take(MOST_SHOWN).map(|tar| tar.display().to_string()).collect();
     match files.first() {
         _ if !tars.is_empty() => {
-            format!("holds no segments, but tar files: name one, such as {}", tars.join(" or "))
+            format!("holds no segments, but tar files: pass one as SOURCE, such as {}", tars.join(" or "))
         }
         Some(file) => format!("holds no Kafka segments at any depth, only files such as {}", file.display()),
         None => "holds no files".to_owned(),

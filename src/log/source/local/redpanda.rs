@@ -6,8 +6,8 @@ use std::path::Path;
 
 use crate::storage::files;
 
-pub(super) const REFUSAL: &str = "this is data of Redpanda, whose files have a format of their own. Read the running \
-                                  cluster instead: kafka://HOST:PORT";
+pub(super) const REFUSAL: &str = "this is Redpanda's data, whose file format topicfs can't read. Read the running \
+    cluster instead: kafka://HOST:PORT";
 
 /// The levels of directories to search: those above, and one for `/var/lib/redpanda`, which has `data`.
 const LEVELS: usize = 5;

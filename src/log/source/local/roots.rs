@@ -56,7 +56,7 @@ impl Root {
             if several {
                 return Err(not_a_source(
                     &path,
-                    "a partition directory can't be one of several; name it alone",
+                    "a partition directory can't be combined with other directories; pass it alone as SOURCE",
                 ));
             }
             check_not_text(&path, &listing)?;
@@ -94,7 +94,7 @@ pub fn data_directories(spec: &str) -> Result<Vec<PathBuf>, LogError> {
     for path in &paths {
         if archive::is_bucket(path) || archive::names_tar(path) {
             let reason =
-                "buckets and tar files can only be read. `topicfs salvage` makes a data directory of one";
+                "buckets and tar files can only be read. `topicfs salvage` copies one into a data directory";
             return Err(not_a_source(archive::shown(path), reason));
         }
         if files::real(path).ancestors().any(|above| above.join(names::BACKUP_MARK).exists()) {
@@ -102,7 +102,7 @@ pub fn data_directories(spec: &str) -> Result<Vec<PathBuf>, LogError> {
         }
         let listing = Listing::of(path)?;
         if listing.segments > 0 && listing.partitions == 0 {
-            let reason = "is a partition; only a whole data directory can be written to, since its lock and checkpoints are its own";
+            let reason = "is a partition directory; writing needs the whole data directory, which has the lock and the checkpoints";
             return Err(not_a_source(path, reason));
         }
         if !listing.is_empty() {
@@ -190,16 +190,16 @@ impl Listing {
         let reason = if redpanda::has_segments(path) {
             redpanda::REFUSAL
         } else if [RUNS, DATA].iter().all(|name| path.join(name).is_dir()) {
-            "is no Kafka data directory. If it is a backup, its file TOPICFS-BACKUP is missing: an empty one will do"
+            "is not a Kafka data directory. If it is a backup, its file TOPICFS-BACKUP is missing: create an empty one"
         } else if self.cached_indexes > 0 {
-            "holds a broker's copies of the indexes of tiered segments: name the store that has the segments"
+            "holds a broker's copies of the indexes of tiered segments: pass the remote storage that has the segments as SOURCE"
         } else if self.logs > 0 {
-            "holds .log files, but none with a segment's name (20 digits) and no TOPIC-N directories: \
-             this is no Kafka data directory"
+            "holds .log files, but none with a segment's name (20 digits) and no TOPIC-N directories: this is not a \
+             Kafka data directory"
         } else if self.others > 0 {
-            "holds no TOPIC-N directories and no segments: this is no Kafka data directory"
+            "holds no TOPIC-N directories and no segments: this is not a Kafka data directory"
         } else {
-            "is empty: name a Kafka data directory, a TOPIC-N directory, a segment file or a server.properties"
+            "is empty: SOURCE must be a Kafka data directory, a TOPIC-N directory, a segment file or a server.properties"
         };
         Err(not_a_source(path, reason))
     }
@@ -218,15 +218,18 @@ fn better_source(path: &Path) -> Option<String> {
     found.sort_unstable();
     let found: Vec<String> = found.iter().map(|path| path.display().to_string()).collect();
     match &found[..] {
-        [one] => return Some(format!("this is not a data directory, but {one} is one: name that")),
+        [one] => return Some(format!("this is not a data directory, but {one} is one: use that as SOURCE")),
         [_, _, ..] => {
-            return Some(format!("this is not a data directory, but holds some: name {}", found.join(",")));
+            return Some(format!(
+                "this is not a data directory, but holds some: use {} as SOURCE",
+                found.join(",")
+            ));
         }
         [] => {}
     }
     let configurations = ["server.properties", "config/server.properties"].map(|name| path.join(name));
     let file = configurations.into_iter().find(|path| path.is_file())?;
-    Some(format!("this is not a data directory; {} names the broker's: name that file", file.display()))
+    Some(format!("this is not a data directory; use {} as SOURCE, which lists the broker's", file.display()))
 }
 
 /// A partition or segment that was named by itself. Its topic and number are guessed from the names around it.
@@ -268,7 +271,7 @@ fn open_segment(path: PathBuf, options: SourceOptions) -> Result<Root, LogError>
         return Err(not_a_source(&path, &not_a_segment(&path)));
     }
     if looks_like_text(&head) {
-        return Err(not_a_source(&path, "this is a text file, no Kafka segment"));
+        return Err(not_a_source(&path, "this is a text file, not a Kafka segment"));
     }
     let directory = files::directory_of(&path).to_owned();
     Ok(single(Origin::File(path), &directory))
@@ -303,7 +306,7 @@ fn check_not_text(path: &Path, listing: &Listing) -> Result<(), LogError> {
     };
     let head = files::head_of(first, HEAD_LEN).unwrap_or_default();
     if heads::packing_of(&head).is_none() && looks_like_text(&head) {
-        return Err(not_a_source(path, "its .log files are text, no Kafka segments"));
+        return Err(not_a_source(path, "its .log files are text, not Kafka segments"));
     }
     Ok(())
 }

@@ -134,7 +134,7 @@ impl Compacted {
 #[derive(Debug, thiserror::Error)]
 pub enum CompactionError {
     /// The log is damaged.
-    #[error("{} at {position}: {cause}; a log with damage isn't compacted", path.display())]
+    #[error("{} at position {position}: {cause}; a corrupt log isn't compacted", path.display())]
     Damaged {
         /// The damaged segment.
         path: PathBuf,
@@ -145,7 +145,7 @@ pub enum CompactionError {
     },
     /// A record has no key, so the topic shouldn't be compacted.
     #[error(
-        "{}: the record at offset {offset} has no key: only topics in which each record has one can be compacted, and nothing was changed",
+        "{}: the record at offset {offset} has no key: compaction needs a key in every record, so nothing was changed",
         path.display()
     )]
     WithoutKey {
@@ -155,7 +155,7 @@ pub enum CompactionError {
         offset: Offset,
     },
     /// The memory limit leaves no room for a single key.
-    #[error("{}: log.cleaner.dedupe.buffer.size = {bytes} has no room for keys", path.display())]
+    #[error("{}: log.cleaner.dedupe.buffer.size = {bytes} bytes has no room for keys; raise it", path.display())]
     MapTooSmall {
         /// The partition's directory.
         path: PathBuf,
@@ -163,13 +163,13 @@ pub enum CompactionError {
         bytes: usize,
     },
     /// Replacing old segments by new ones failed half-way. Recovery finishes or undoes it.
-    #[error("{source}; it is left half done until the log is recovered, as the next mount does")]
+    #[error("{source}; the compaction stays half done until the log is recovered, as the next mount does")]
     HalfDone {
         /// The error that interrupted it.
         source: LogError,
     },
     /// The caller stopped the compaction. Groups of segments that were already replaced stay replaced.
-    #[error("{}: stopped", path.display())]
+    #[error("{}: compaction was stopped", path.display())]
     Stopped {
         /// The partition's directory.
         path: PathBuf,
