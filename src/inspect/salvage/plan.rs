@@ -62,7 +62,7 @@ pub struct Job {
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     /// A pattern matches no partition.
-    #[error("{pattern}: no such partition; use names as `topicfs ls` shows them: orders/0, 'orders/*'")]
+    #[error("{pattern}: matches no partition; use names as `topicfs ls` shows them: orders/0, 'orders/*'")]
     NoMatch {
         /// The pattern as the user wrote it.
         pattern: String,
