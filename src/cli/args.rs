@@ -1,6 +1,7 @@
 //! Defines the commands and options of the command line. The doc comments of arguments are the help texts.
 
 mod backup;
+pub(super) mod brief;
 mod cache;
 mod choice;
 mod dump;
@@ -23,7 +24,7 @@ mod writing;
 use std::path::PathBuf;
 
 use clap::builder::ArgPredicate;
-use clap::{Args, Parser, Subcommand};
+use clap::{Arg, ArgAction, Args, Parser, Subcommand};
 
 use super::logging::Level;
 use crate::cli::report::ReportArgs;
@@ -414,7 +415,7 @@ pub struct SalvageArgs {
 
 /// `topicfs verify`
 #[derive(Debug, Args)]
-#[command(after_help = below_flags(Sources::All, OPENING, VERIFY_EXAMPLES))]
+#[command(after_help = below_flags(Sources::All, OPENING, VERIFY_EXAMPLES), arg = verified_topics())]
 pub struct VerifyArgs {
     /// Live clusters, data directories, archives or backups; see "Sources" below. A single index, snapshot or checkpoint file works too
     #[arg(required = true)]
@@ -431,6 +432,12 @@ pub struct VerifyArgs {
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
+}
+
+/// Programs can build [`VerifyArgs`], so it can't gain a field for this flag.
+fn verified_topics() -> Arg {
+    let help = "Check only this topic, partition or pattern; may be repeated";
+    Arg::new("topic").long("topic").value_name("TOPIC[/N]").action(ArgAction::Append).help(help)
 }
 
 /// `topicfs config`

@@ -60,6 +60,10 @@ struct Line<'a> {
 }
 
 pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
+    anyhow::ensure!(
+        !args.dry_run,
+        "--dry-run needs --prune; `topicfs topics SOURCE` shows the sizes of the topics to back up"
+    );
     let selection = Selection::new(&args.selection.topics, &args.selection.exclude)?;
     let request = Request {
         selection,

@@ -35,8 +35,8 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
         let mut topicfs = TopicFs::command();
         // Without this, the usage line of the help would lack `topicfs`.
         topicfs.build();
-        if let Some(command) = topicfs.find_subcommand_mut("ls") {
-            super::messages::print_help(&command.render_help());
+        if let Some(command) = topicfs.find_subcommand("ls") {
+            super::messages::print_help(&super::args::brief::of(command));
         }
         return Ok(ExitCode::SUCCESS);
     };

@@ -1,7 +1,7 @@
 //! The command line interface: parses arguments and runs the commands.
 //!
-//! Errors are one line on stderr that starts with `topicfs:`. The exit code is 0 for success, 1 if the
-//! command found a problem, and 2 if it could not run.
+//! Errors are one line on stderr that starts with `topicfs:`. Indented examples may follow an error in the command line.
+//! The exit code is 0 for success, 1 if the command found a problem, and 2 if it could not run.
 //!
 //! | module | content |
 //! |---|---|
@@ -25,7 +25,7 @@
 //! | [`reindex`] | rebuilds indexes from logs |
 //! | [`diff`], `diff_records` | compare two copies of partitions, with or without their offsets |
 //! | [`truncate`] | truncates a log at an offset |
-//! | `habits` | turns the words of other tools into the line to type |
+//! | `usage`, `habits` | say what is wrong with a command line; find the line to type instead |
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
 //! | `own`, `named` | lock data directories for writing; select partitions by name |
 //! | [`dump`] | prints single files like kafka-dump-log |
@@ -108,6 +108,7 @@ pub mod tail;
 mod terminal;
 mod topics;
 pub mod truncate;
+mod usage;
 mod verdict;
 pub mod verify;
 
@@ -115,15 +116,12 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, FromArgMatches, Parser};
 
-use crate::fs::names::suggest::near;
 use crate::mount::sys::{self, ClosedPipe};
 use args::{Command, HelperArgs, ReportFormat, TopicFs};
-use messages::{print_help, with_causes};
+use messages::with_causes;
 use progress::Audience;
-use status::missing_path;
 pub use status::{COULD_NOT_RUN, FOUND_WRONG};
 
 /// Runs the command in the arguments of this process.
@@ -137,16 +135,15 @@ pub fn main() -> ExitCode {
     }
     let result = match helper_words(&words) {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
-        None => parse(&words).map(|topicfs| dispatch(&topicfs)),
+        None => parse(&words).map(|(topicfs, verified_topics)| dispatch(&topicfs, &verified_topics)),
     };
-    let advice =
-        || habits::advice(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect());
-    let result = result.unwrap_or_else(|error| Ok(usage(error, advice)));
+    let typed = || Vec::from_iter(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
+    let result = result.unwrap_or_else(|error| Ok(usage::report(error, &typed())));
     match (result, output::failure()) {
         (Ok(code), None) => code,
-        (Err(error), None) => {
-            fail(&Vec::from_iter([with_causes(&error)].into_iter().chain(advice())).join("; "))
-        }
+        (Err(error), None) => fail(
+            &Vec::from_iter([with_causes(&error)].into_iter().chain(habits::advice(&typed()))).join("; "),
+        ),
         (result, Some(unwritten)) => {
             // The command may have stopped because of the output, or for a reason of its own.
             let is_same = |error: &anyhow::Error| error.to_string() == unwritten.to_string();
@@ -158,16 +155,19 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn parse(words: &[OsString]) -> Result<TopicFs, clap::Error> {
+/// Also returns the values of `verify --topic`, for which the released arguments have no field.
+fn parse(words: &[OsString]) -> Result<(TopicFs, Vec<String>), clap::Error> {
     if let Some(topicfs) = args::shortcut::parse(words) {
-        return Ok(topicfs);
+        return Ok((topicfs, Vec::new()));
     }
     // Only the help needs the list of commands, and clap returns the help as an error.
     let with_overview = |_| args::overview::by_job(TopicFs::command()).try_get_matches_from(words);
-    TopicFs::from_arg_matches(&TopicFs::command().try_get_matches_from(words).or_else(with_overview)?)
+    let matches = TopicFs::command().try_get_matches_from(words).or_else(with_overview)?;
+    let topics = matches.subcommand_matches("verify").and_then(|verify| verify.get_many::<String>("topic"));
+    Ok((TopicFs::from_arg_matches(&matches)?, topics.into_iter().flatten().cloned().collect()))
 }
 
-fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
+fn dispatch(topicfs: &TopicFs, verified_topics: &[String]) -> anyhow::Result<ExitCode> {
     let level = topicfs.log_level;
     let _display = audience(&topicfs.command).map(progress::Display::start);
     match &topicfs.command {
@@ -200,7 +200,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Diff(args) => prepare_reading(level).and_then(|()| diff::run(args)),
         Command::Truncate(args) => prepare_changes(level).and_then(|()| truncate::run(args)),
         Command::Dump(args) => prepare_reading(level).and_then(|()| dump::run(args)),
-        Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run(args)),
+        Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run_for(args, verified_topics)),
         Command::Cache(args) => prepare_reading(level).and_then(|()| cache::run(args)),
         Command::Config(args) => prepare_reading(level).and_then(|()| config::run(args)),
         Command::Completions(args) => documents::completions(args),
@@ -254,69 +254,6 @@ fn fail(text: &str) -> ExitCode {
     ExitCode::from(COULD_NOT_RUN)
 }
 
-/// Prints the help or version text of clap, or its error on one line.
-fn usage(mut error: clap::Error, advice: impl Fn() -> Option<String>) -> ExitCode {
-    if !error.use_stderr() {
-        print_help(&error.render());
-        return ExitCode::SUCCESS;
-    }
-    let text = error.render().to_string();
-    if error.kind() == clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
-        eprint!("{text}");
-        return ExitCode::from(COULD_NOT_RUN);
-    }
-    if let Some(advice) = advice() {
-        return fail(&format!(
-            "{}; {advice}",
-            text.lines().next().unwrap_or_default().trim_start_matches("error: ")
-        ));
-    }
-    // Few values look like a flag, so clap's tip for passing one would mislead.
-    let is_flag =
-        |word: &str| matches!(word.as_bytes(), [b'-', b'-', ..] | [b'-', b'a'..=b'z' | b'A'..=b'Z']);
-    if matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(word)) if is_flag(word)) {
-        error.insert(ContextKind::Suggested, ContextValue::None);
-    }
-    suggest_command(&mut error);
-    fail(&one_line_of_clap(&error.render().to_string()))
-}
-
-/// Replaces clap's guess at a mistyped command by the nearest one. For `cta`, clap would suggest `tail`.
-fn suggest_command(error: &mut clap::Error) {
-    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return };
-    let command = TopicFs::command();
-    let names = command.get_subcommands().map(clap::Command::get_name);
-    let near = habits::command_for(word).or_else(|| near(word, names));
-    let near = near.map_or(ContextValue::None, |near| ContextValue::Strings(vec![near.to_owned()]));
-    error.insert(ContextKind::SuggestedSubcommand, near);
-}
-
-/// Shortens an error message of clap to one line, without its usage text. A tip is appended after a
-/// semicolon.
-fn one_line_of_clap(text: &str) -> String {
-    let (mut line, mut command) = (String::new(), "");
-    for part in text.lines().map(str::trim).filter(|part| !part.is_empty()) {
-        if let Some(usage) = part.strip_prefix("Usage: ") {
-            command =
-                usage.split([' ']).nth(1).filter(|word| word.chars().all(char::is_alphabetic)).unwrap_or("");
-        } else if let Some(tip) = part.strip_prefix("tip:") {
-            let gap = if tip.is_empty() { "" } else { ";" };
-            line.push_str(&format!("{gap}{tip}"));
-        } else if !part.starts_with("For more information") {
-            let gap = if line.is_empty() { "" } else { " " };
-            line.push_str(&format!("{gap}{}", part.trim_start_matches("error: ")));
-        }
-    }
-    if let Some(missing) = line.strip_prefix("the following required arguments were not provided: ") {
-        if missing == "<PATHS>..." {
-            return missing_path(command);
-        }
-        line = format!("missing: {missing}");
-    }
-    let command = if command.is_empty() { "topicfs".to_owned() } else { format!("topicfs {command}") };
-    format!("{line}; see `{command} --help`")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -345,25 +282,6 @@ mod tests {
     fn the_definition_of_arguments_is_valid() {
         TopicFs::command().debug_assert();
         HelperArgs::command().debug_assert();
-    }
-
-    #[test]
-    fn usage_errors_become_one_line() {
-        let line = |words: &str| {
-            let error = TopicFs::try_parse_from(words.split(' ')).unwrap_err();
-            one_line_of_clap(&error.render().to_string())
-        };
-        assert_eq!(line("topicfs mount"), "missing: <SOURCE> <MOUNTPOINT>; see `topicfs mount --help`");
-        assert_eq!(
-            line("topicfs cat orders/0/log"),
-            "cat needs a source and a path in it, as in `topicfs cat /var/lib/kafka/data orders/0/log`"
-        );
-        assert_eq!(
-            line("topicfs mount --foregrund a b"),
-            "unexpected argument '--foregrund' found; a similar argument exists: '--foreground'; \
-             see `topicfs mount --help`"
-        );
-        assert!(line("topicfs tail -n x data y").ends_with("; see `topicfs --help`"));
     }
 
     /// Splits an example into arguments like a shell, up to a pipe, a redirection or a remark.

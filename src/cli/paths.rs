@@ -23,6 +23,9 @@ use crate::log::pattern::{Pattern, has_wildcards, warning_of_copies};
 use crate::log::wanted::WantedTopics;
 use crate::view::formats::format::Format;
 
+/// People also give a partition or a key as an argument of its own.
+const NO_TOPIC_ADVICE: &str = "`topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is TOPIC/by-key/KEY";
+
 /// The words of `head` and `tail` that are no flags.
 pub(super) struct Operands<'a> {
     pub(super) source: &'a str,
@@ -258,6 +261,8 @@ pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitC
         FsError::NotFound | FsError::NotADirectory => fs.why_missing(path).or_else(|| fs.suggest(path)),
         _ => None,
     };
+    let is_topic = matches!(error, FsError::NotFound) && !path.contains('/');
+    let near = near.or_else(|| is_topic.then(|| NO_TOPIC_ADVICE.to_owned()));
     let Some(near) = near else { return report_path_error(path, error) };
     eprintln!("topicfs: {path}: {error}; {near}");
     ExitCode::from(FOUND_WRONG)

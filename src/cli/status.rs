@@ -15,6 +15,7 @@ pub(super) fn report_path_error(path: &str, error: &FsError) -> ExitCode {
 /// Returns the message for `cat` and `tail` with only one argument, where the source or the path is missing.
 pub(super) fn missing_path(command: &str) -> String {
     format!(
-        "{command} needs a source and a path in it, as in `topicfs {command} /var/lib/kafka/data orders/0/log`"
+        "{command} needs a source and a topic, as in `topicfs {command} kafka://localhost:9092 orders`; \
+         `topicfs topics SOURCE` lists the topics"
     )
 }

@@ -8,7 +8,9 @@ use serde::Serialize;
 use super::args::{ReportFormat, VerifyArgs};
 use super::job::warn_of_read_rate;
 use super::messages::counted;
+use super::named::Named;
 use super::output::Stdout;
+use super::paths::want_only;
 use super::status::FOUND_WRONG;
 use super::verdict::Start;
 use crate::catalog::Catalog;
@@ -51,6 +53,11 @@ struct Summary<'a> {
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
+    run_for(args, &[])
+}
+
+/// Like [`run`], for the partitions that these names and patterns select. Without any, it checks all.
+pub(super) fn run_for(args: &VerifyArgs, topics: &[String]) -> anyhow::Result<ExitCode> {
     let common = args.options.load(Caller::Person)?;
     warn_of_read_rate(&common);
     let (mut specs, mut options) = (Vec::new(), common.options.of_source());
@@ -61,14 +68,17 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
             options = config.options.of_source();
         }
         let cluster = config.options.cluster_settings(&spec)?;
-        specs.push((spec, cluster, archive_access(&config.options)));
+        let mut narrowed = config.options.clone();
+        want_only(&mut narrowed, topics);
+        specs.push((spec, cluster, archive_access(&narrowed)));
     }
     let is_limited = specs.iter().any(|(_, _, access)| access.runs.is_limited());
     let sources = Sources::open(specs, options)?;
     anyhow::ensure!(
         !is_limited || sources.catalogs.iter().any(|source| source.backup().is_some()),
-        "-o last_runs and -o runs_since choose the runs of a backup, and SOURCE is none"
+        "-o last_runs and -o runs_since choose the runs of a backup, but SOURCE is not a backup"
     );
+    let named = choose(&sources, topics)?;
     let mut total = Counts::default();
     let mut out = io::BufWriter::new(Stdout);
     for file in &sources.files {
@@ -84,7 +94,14 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
                 &mut total,
             )?;
         }
-        check(args, source, &mut out, &mut total, (!sources.nodes.is_empty()).then_some(&mut evidence))?;
+        check(
+            args,
+            source,
+            &named,
+            &mut out,
+            &mut total,
+            (!sources.nodes.is_empty()).then_some(&mut evidence),
+        )?;
     }
     let predictions: Vec<_> =
         sources.nodes.iter().map(|node| start::predict(node, &evidence, options.limits)).collect();
@@ -103,15 +120,33 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     Ok(if total.problems > 0 { ExitCode::from(FOUND_WRONG) } else { ExitCode::SUCCESS })
 }
 
+/// Fails unless each value of `--topic` selects a partition.
+fn choose(sources: &Sources, topics: &[String]) -> anyhow::Result<Named> {
+    let named = Named::new(topics)?;
+    if !topics.is_empty() {
+        anyhow::ensure!(
+            sources.nodes.is_empty(),
+            "--topic: whether a broker starts depends on all topics; name its data directories instead of its server.properties"
+        );
+        let found =
+            Vec::from_iter(sources.catalogs.iter().flat_map(|source| named.partitions(source).into_values()));
+        let rescue_advice =
+            |name: &str| sources.catalogs.iter().find_map(|source| source.rescue_advice(name));
+        named.check(found.iter().map(|partition| &partition.name), rescue_advice)?;
+    }
+    Ok(named)
+}
+
 /// Checks one source.
 fn check(
     args: &VerifyArgs,
     source: &Catalog,
+    named: &Named,
     out: &mut (impl Write + Send),
     total: &mut Counts,
     mut evidence: Option<&mut Evidence>,
 ) -> anyhow::Result<()> {
-    let mut plan = Plan::new(source);
+    let mut plan = Plan::of_partitions(source, &|name| named.has(name));
     for limit in plan.limit_runs()? {
         if !args.quiet && matches!(args.format, ReportFormat::Text) {
             eprintln!("topicfs: {limit}");
@@ -119,7 +154,7 @@ fn check(
     }
     let threads = source.archives.crew().threads;
     let mut result = Ok(());
-    plan.run(threads, &|_| (), &mut |report| {
+    plan.run_for(&|name| named.has(name), threads, &|_| (), &mut |report| {
         if result.is_ok() && !report.problems.is_empty() {
             result = print(args, out, &report, &mut Counts::default()).and_then(|()| out.flush());
         }

@@ -248,13 +248,13 @@ fn errors_of_sections_say_where() {
     let cases = [
         (
             "formats:\n  csv: '%o%x'\n",
-            "t.yaml:2:8: formats.csv: `%x` is no field; there are %t %p %o %k %s %K %S %R %T %h %% and %{T:iso}",
+            "t.yaml:2:8: formats.csv: `%x` is not a field; the fields are %t %p %o %k %s %K %S %R %T %h %% and %{T:iso}",
         ),
         (
             "formats:\n  csv: '%o\\xff'\n",
-            "t.yaml:2:8: formats.csv: after `\\x` comes a digit from 0 to 9, as in `\\x0ff`; kcat would not take it for a byte otherwise",
+            "t.yaml:2:8: formats.csv: `\\x` must be followed by a digit from 0 to 9, as in `\\x0ff`; otherwise kcat would not read it as a byte",
         ),
-        ("formats:\n  csv: ''\n", "t.yaml:2:8: formats.csv: it is empty"),
+        ("formats:\n  csv: ''\n", "t.yaml:2:8: formats.csv: the format string is empty"),
         (
             "formats:\n  csv: 5\n",
             "t.yaml:2:8: formats.csv: expected a format string such as '%o %s\\n', not `5`",
@@ -263,16 +263,20 @@ fn errors_of_sections_say_where() {
             "formats:\n  csv: %o\n",
             "t.yaml:2:8: found character that cannot start any token; put the value in quotes, as in '%o' or '*'",
         ),
-        ("formats:\n  json: '%o'\n", &format!("{formats}`json` is a format of topicfs itself")),
-        ("formats:\n  TXT: '%o'\n", &format!("{formats}`TXT` is a format of topicfs itself")),
-        ("formats:\n  key: '%o'\n", &format!("{formats}`key` is a format of topicfs itself")),
+        ("formats:\n  json: '%o'\n", &format!("{formats}`json` is reserved by topicfs; choose another name")),
+        ("formats:\n  TXT: '%o'\n", &format!("{formats}`TXT` is reserved by topicfs; choose another name")),
+        ("formats:\n  key: '%o'\n", &format!("{formats}`key` is reserved by topicfs; choose another name")),
         (
             "formats:\n  1st: '%o'\n",
-            &format!("{formats}a name of a format is a letter and up to 31 letters, digits, `_` and `-`"),
+            &format!(
+                "{formats}a format's name must be a letter followed by up to 31 letters, digits, `_` and `-`"
+            ),
         ),
         (
             "formats:\n  c.v: '%o'\n",
-            &format!("{formats}a name of a format is a letter and up to 31 letters, digits, `_` and `-`"),
+            &format!(
+                "{formats}a format's name must be a letter followed by up to 31 letters, digits, `_` and `-`"
+            ),
         ),
         ("formats:\n  a: x\n  a: y\n", "t.yaml:3:3: formats: `a` is set twice"),
         (
@@ -370,7 +374,10 @@ fn formats_of_the_command_line_override_the_file() {
     assert_eq!(options.of_topic("x").formats_listed, ["kv", "a"]);
     let refused = |word: &str| self::words(word).unwrap_err();
     assert_eq!(refused("formats=kv"), "-o formats=kv: expected `formats=NAME:FORMAT`");
-    assert_eq!(refused("formats=txt:%o"), "-o formats=txt:%o: `txt` is a format of topicfs itself");
+    assert_eq!(
+        refused("formats=txt:%o"),
+        "-o formats=txt:%o: `txt` is reserved by topicfs; choose another name"
+    );
     assert!(refused("formats=a:%x").starts_with("-o formats=a:%x: `%x` is no field"));
 }
 

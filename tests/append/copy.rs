@@ -78,7 +78,7 @@ fn from_and_to_take_offsets_and_times() {
             .contains("copied 0 records")
     );
     assert!(run(&data, 2, "topicfs copy --from soon data orders a").contains("expected an offset"));
-    assert!(run(&data, 2, "topicfs copy --from 5 --to 4 data orders a").contains("behind --to"));
+    assert!(run(&data, 2, "topicfs copy --from 5 --to 4 data orders a").contains("--from is after --to"));
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn records_that_a_copy_lacks_are_named_and_give_status_1() {
     let data = sample::data();
     assert!(
         run(&data, 1, "topicfs copy --create data payments b")
-            .contains("2699..2727 lie behind an open transaction")
+            .contains("2699..2727 come after an open transaction")
     );
     run(
         &data,
@@ -165,7 +165,7 @@ fn resume_compares_the_records_behind_its_state() {
     );
     let said = run(&data, 2, "echo other | topicfs append b orders/1; topicfs copy --resume data orders b");
     assert!(
-        said.contains("orders/1: the record at offset 1386") && said.contains("Others have written"),
+        said.contains("orders/1: the record at offset 1386") && said.contains("Other producers have written"),
         "{said}"
     );
 }

@@ -249,7 +249,7 @@ fn a_refused_record_leaves_no_part_of_itself() {
     own.append("").write_all(b"end\n").unwrap();
     assert_eq!(own.log(), "one\ntwo\nend\n");
     let problems = fs::read_to_string(own.mount.path(".topicfs/problems")).unwrap();
-    assert!(problems.contains("2 records before it were appended"), "{problems}");
+    assert!(problems.contains("2 earlier records of the same file were appended"), "{problems}");
     // If a program continues after the error, the rest of its line is not taken for a new record.
     let mut file = own.append("");
     file.write_all(&[b'a'; 60_000]).unwrap();
@@ -402,7 +402,7 @@ fn unmounting_fails_when_the_logs_could_not_be_closed() {
     fs::create_dir(own.data.path().join("t-0/00000000000000000001.snapshot")).unwrap();
     let output = umount(&own.mount);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(stderr_of(&output).contains("could not be closed in order"), "{}", stderr_of(&output));
+    assert!(stderr_of(&output).contains("were not closed cleanly"), "{}", stderr_of(&output));
 }
 
 #[test]

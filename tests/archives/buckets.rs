@@ -187,7 +187,7 @@ fn other_layouts_are_refused_by_their_name() {
         ("nightly/topics/orders/partition=0/segment-00000000000000000000.bin.zst", "kafka-backup"),
         ("db/orders/data/00000-0-1.parquet", "Iceberg"),
         ("a1000000/_kafka_cluster/26", "AutoMQ"),
-        ("monday.tar.gz", "name one, such as s3://logs/6/monday.tar.gz"),
+        ("monday.tar.gz", "pass one as SOURCE, such as s3://logs/6/monday.tar.gz"),
         ("photos/cat.jpg", "holds no Kafka segments at any depth"),
     ];
     for (index, (key, _)) in layouts.iter().enumerate() {

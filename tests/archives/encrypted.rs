@@ -99,7 +99,7 @@ fn with_copy(code: i32, text: &str) -> String {
 #[test]
 fn a_missing_or_wrong_key_is_named() {
     for (code, option, cause) in [
-        (1, "", "encrypted for the key pair \"k1\": name its private key with -o tiered_key=FILE"),
+        (1, "", "encrypted for the key pair \"k1\": pass its private key with -o tiered_key=FILE"),
         (1, "-o tiered_key=keys/other.pem", "no file of tiered_key has its private key"),
         (2, "-o tiered_key=keys/none.pem", "none.pem: No such file"),
         (2, "-o tiered_key=$first", "expected a private RSA key in PEM"),
@@ -117,7 +117,7 @@ fn a_damaged_chunk_is_reported_and_the_others_are_read() {
     for (spoil, cause) in [
         (
             "printf X | dd of=$first bs=1 seek=3000 conv=notrunc status=none",
-            "doesn't fit its authentication tag",
+            "doesn't match its authentication tag",
         ),
         ("truncate -s -10 $first", "the file ends before it"),
     ] {

@@ -28,10 +28,10 @@ fn the_server_refuses_wrong_logins_and_the_message_says_why() {
     let Some(store) = Store::start() else { return };
     let (data, _) = filled(&store);
     for (before, after, cause) in [
-        ("export AWS_SECRET_ACCESS_KEY=wrong", "", "the secret key doesn't fit the access key"),
+        ("export AWS_SECRET_ACCESS_KEY=wrong", "", "the secret key doesn't match the access key"),
         ("export AWS_ACCESS_KEY_ID=wrong", "", "the access key is unknown"),
         ("export AWS_SESSION_TOKEN=wrong", "", "the session token is wrong"),
-        ("unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY", "", "AWS credentials: there are none"),
+        ("unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY", "", "AWS credentials: none were found"),
         (":", "-o s3.anonymous", "the bucket allows no anonymous access"),
         (":", "-o s3.region=us-west-2", "the bucket is in the region eu-north-1, not in us-west-2"),
         (":", &format!("-o s3.endpoint=http://127.0.0.1:{}", free_ports::<1>()[0]), "Connection refused"),
@@ -113,7 +113,7 @@ fn an_object_that_cannot_be_read_is_an_error_and_never_damage() {
     let whole_object = b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc".to_vec();
     for (answer, cause) in [
         (refusal(403, "InvalidObjectState"), "the object is in cold storage"),
-        (refusal(403, "AccessDenied"), "the user lacks the right s3:GetObject"),
+        (refusal(403, "AccessDenied"), "the user lacks the permission s3:GetObject"),
         (refusal(400, "ExpiredToken"), "the credentials have expired"),
         (refusal(503, "SlowDown"), "has given no usable answer for 300ms"),
         (whole_object, "replaced"),
@@ -148,7 +148,7 @@ fn an_object_that_cannot_be_read_is_an_error_and_never_damage() {
     let said = ends_with(0, Some(&store), data.path(), &format!("{READ} > /dev/null"));
     assert!(said.contains("its offsets are ignored") && said.lines().count() == 1, "{said}");
     store.front.answer(|_, _| Some(refusal(403, "AccessDenied")));
-    assert_has(&ends_with(2, Some(&store), data.path(), READ), "the user lacks the right s3:ListBucket");
+    assert_has(&ends_with(2, Some(&store), data.path(), READ), "the user lacks the permission s3:ListBucket");
 }
 
 #[test]

@@ -95,7 +95,7 @@ fn a_cut_archive_shows_what_is_there_and_says_where_it_ends() {
                 && (shown.lines().count() > 1600) == has_second
                 && shown.lines().count() > 1500
         );
-        let place = format!("the archive is cut: it ends at byte {len}");
+        let place = format!("the archive is truncated: it ends at byte {len}");
         assert_has(&said, &place);
         for (code, command) in [
             (0, "cat cut.tar .topicfs/problems"),
@@ -123,7 +123,7 @@ fn a_cut_archive_shows_what_is_there_and_says_where_it_ends() {
             data.path(),
             "[ -e cut.tgz ] || gzip < b.tar | head -c 90000 > cut.tgz; t verify cut.tgz",
         );
-        assert_has(&said, "the archive is damaged or cut");
+        assert_has(&said, "the archive is corrupt or truncated");
     }
 }
 
@@ -136,7 +136,7 @@ fn reading_goes_on_behind_a_damaged_header() {
              {damage} | dd of=bad.tar bs=512 seek=$block conv=notrunc status=none
              t cat bad.tar orders/2/log > shown; t cat data orders/2/log | cmp - shown; t verify bad.tar"
         );
-        assert_has(&ends_with(1, None, data.path(), &spoil), "belong to no sound header");
+        assert_has(&ends_with(1, None, data.path(), &spoil), "belong to no valid header");
     }
 }
 
@@ -276,7 +276,7 @@ fn labels_padding_and_any_pax_value_are_sound() {
         assert_eq!(ends_with(0, None, data.path(), &script), "one\ntwo\n", "{pack}");
     }
     let lost_member = "(tar -cz d; head -c 99 /dev/zero; tar -cz d) > b; t verify b";
-    assert_has(&ends_with(1, None, data.path(), lost_member), "zeros stand in the place of a gzip header");
+    assert_has(&ends_with(1, None, data.path(), lost_member), "found zeros instead of a gzip header");
 }
 
 #[test]

@@ -42,10 +42,10 @@ fn check_rights(kafka: &mut Kafka, boot: &str, session: &Session) {
         ["ALTER", "CLUSTER", "kafka-cluster"],
     ] {
         let subject = if kind == "TOPIC" { "own: a restore " } else { "" };
-        session.says(2, restore, &format!("{subject}needs the right {operation}"));
+        session.says(2, restore, &format!("{subject}needs the ACL {operation}"));
         kafka.run(&["acl", boot, "ALLOW", operation, kind, name]);
     }
-    session.says(2, &format!("{restore} --keep-offsets"), "needs the right DELETE");
+    session.says(2, &format!("{restore} --keep-offsets"), "needs the ACL DELETE");
     session.run(&format!("{restore} --execute"));
     let said = session.run("topicfs backup $R c own 2>&1 >/dev/null");
     assert!(!said.contains("topicfs:"), "{said}");
@@ -87,7 +87,7 @@ fn they_come_back_as_they_were_and_a_new_name_widens_none() {
     session.says(
         0,
         "topicfs restore b/run-2 $K --execute --resume --shard 0/1",
-        "with --only acls in the place of --shard",
+        "with --only acls instead of --shard",
     );
     session.run("topicfs restore b/run-2 $K --execute --resume --only acls");
     assert_eq!(listed(kafka, boot, ACLS.len()), saved);

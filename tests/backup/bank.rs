@@ -223,8 +223,8 @@ fn check_disks(session: &Session) {
 
 fn check_applications(kafka: &mut Kafka, boot: &str, session: &Session, python: &Path) {
     let restore = "topicfs restore $RUN $NEW transfers booked balances 'bank-*' --keep-offsets";
-    session.says(0, &format!("{restore} --to last-1s"), "transactions: unknown: --to");
-    session.says(0, &format!("{restore} -o nocut"), "transactions: unknown: -o nocut");
+    session.says(0, &format!("{restore} --to last-1s"), "transaction consistency not guaranteed: --to");
+    session.says(0, &format!("{restore} -o nocut"), "transaction consistency not guaranteed: -o nocut");
     let said = session
         .run(&format!("{restore} --execute; topicfs diff --ignore-offsets $RUN $NEW transfers booked"));
     assert!(said.contains("transactions: consistent") && said.contains("Delete the local state"), "{said}");

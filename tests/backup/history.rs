@@ -141,7 +141,7 @@ fn a_transaction_keeps_its_outcome_from_one_log_to_the_next() {
 fn readers_of_one_run_are_led_to_it() {
     let session = Session::new();
     session.run("add t 1 5; add u 1 1; topicfs backup d b; add t 6 9; expire 5; topicfs backup d b");
-    session.says(1, "topicfs grep 2 b t", "The SOURCE b/history has");
+    session.says(1, "topicfs grep 2 b t", "Use the SOURCE b/history to read all runs");
     for words in [
         "--from 2 b t",
         "--from 2020-01-01 b t",
@@ -262,6 +262,10 @@ fn readers_are_told_if_retention_may_have_hidden_a_truncation() {
             state.logs[0].delete_before(9);
         });
         let said = session.run("topicfs backup $S b; topicfs cat b/history t 2>&1");
-        assert_eq!(said.contains("before offset 9 that an unclean election"), has_new_leader, "{said}");
+        assert_eq!(
+            said.contains("before offset 9 that an unclean leader election"),
+            has_new_leader,
+            "{said}"
+        );
     }
 }

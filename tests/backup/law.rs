@@ -127,7 +127,7 @@ fn a_gap_from_retention_fails_one_run_and_stays_known() {
     let cluster = SimulatedCluster::start(1, 0);
     let session = session_of(&cluster);
     cluster.fill(0, 0..5, 0);
-    session.says(0, "topicfs backup $S b", "the user lacks the right DESCRIBE_CONFIGS");
+    session.says(0, "topicfs backup $S b", "the user lacks the ACL DESCRIBE_CONFIGS");
     cluster.fill(0, 5..8, 0);
     let rest = cluster.fill(0, 8..10, 0);
     cluster.with(|state| state.logs[0].elect(1));

@@ -64,8 +64,9 @@ fn a_topic_that_is_left_out_keeps_runs_incomplete_until_the_advice_is_followed()
         for remedy in ["u", "--forget u"] {
             let session = Session::new();
             session.run(&format!("{THREE_RUNS}; rm {lost}"));
-            (0..2)
-                .for_each(|_| session.says(1, "topicfs backup d b t", "name it in a run, or add --forget u"));
+            (0..2).for_each(|_| {
+                session.says(1, "topicfs backup d b t", "include it in a run, or add --forget u");
+            });
             session.says(2, "topicfs grep x b u", "incomplete");
             session.run(&format!("topicfs backup d b t {remedy}; holds 10 39 b t"));
         }
@@ -101,7 +102,7 @@ fn a_huge_backup_is_checked_at_least_daily() {
     session.says(
         0,
         "at +23 topicfs backup d b; holds 1 9 b t",
-        "t/0: fetched anew, since the backup has lost segments",
+        "t/0: fetched again in full, because the backup has lost segments",
     );
     let times = listed(&session, "time");
     assert_eq!(listed(&session, "checked"), [0, 1, 1, 3].map(|run| times[run].clone()));

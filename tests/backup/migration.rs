@@ -135,7 +135,7 @@ fn check_losses(kafka: &mut Kafka, boot: &str, forgotten: &str) {
     let restore = format!("{restore} --allow-expired=$T");
     ["", "--execute"].iter().for_each(|flag| session.says(1, &format!("{restore} {flag}"), "deleted"));
     assert_eq!(values(&session), Vec::from_iter((3..10).chain(12..15)));
-    session.says(2, &format!("echo 99 | topicfs append $K $T; {restore}"), "others have written");
+    session.says(2, &format!("echo 99 | topicfs append $K $T; {restore}"), "other producers have written");
 }
 
 #[test]

@@ -120,7 +120,11 @@ fn check_interruptions(kafka: &mut Kafka, boot: &str) {
 
     let (session, _) = killed(kafka, boot, "disturbed");
     session.run("echo other | kcat -P -b ${K#kafka://} -t $T");
-    session.says(2, &format!("{RESTORE} --resume"), "others have written to partition 0 between its fillers");
+    session.says(
+        2,
+        &format!("{RESTORE} --resume"),
+        "other producers have written to partition 0 between its filler records",
+    );
 
     // This record has neither a key nor a value, and is still no filler.
     let session = session_for(boot, "foreign");
@@ -141,7 +145,7 @@ fn check_refusals(kafka: &mut Kafka, boot: &str) {
     session.says(
         2,
         &format!("T=fixed-new; {RESTORE} -o cleanup.policy=compact --execute"),
-        "would not become compacted",
+        "compaction can't be enabled",
     );
     assert_eq!(kafka.run(&["offsets", boot, "fixed-new"])["latest"], 0);
 }
@@ -165,7 +169,7 @@ fn check_confirmations(kafka: &mut Kafka, boot: &str, relay: &Relay) {
         });
         let restore = format!("K=kafka://{}; {RESTORE} --execute", relay.address);
         if has_other_writer {
-            session.says(2, &restore, "others have written to");
+            session.says(2, &restore, "other producers have written to");
             session.says(2, &format!("{restore} --resume"), "refused");
             assert_eq!(kafka.run(&["offsets", boot, &topic])["earliest"], 0);
         } else {

@@ -53,7 +53,7 @@ fn line(age_ms: i64, key: &str, bytes: usize) -> String {
 /// Returns the options that the last lines of a refusal name.
 fn remedies(said: &str) -> Vec<String> {
     let refusal =
-        said.lines().find(|line| line.contains("refused: ") || line.contains("no record is loaded"));
+        said.lines().find(|line| line.contains("refused: ") || line.contains("no record was loaded"));
     let words: Vec<_> =
         refusal.unwrap_or_default().split(' ').map(|word| word.trim_end_matches(',')).collect();
     let option = |pair: &[&str]| match pair[0] {
@@ -116,8 +116,8 @@ impl Clusters {
                     return Some(said);
                 }
                 assert!(
-                    plan.contains("whether the real settings can follow")
-                        && said.contains("no record is loaded"),
+                    plan.contains("whether the final topic configs of")
+                        && said.contains("no record was loaded"),
                     "{plan}{said}"
                 );
             }
@@ -205,7 +205,7 @@ impl Clusters {
         self.save("fickle-safe", &line(0, "k", 1).repeat(3), &["message.timestamp.type=LogAppendTime"], 1);
         self.session.says(2, &format!("{restore} --replicas 1"), "--replicas 2 meets that minimum");
         self.session.says(0, "topicfs restore b $NEW", "gets unclean.leader.election.enable=true");
-        self.session.says(1, restore, "not restored: the real configuration");
+        self.session.says(1, restore, "not restored: the final configuration");
         self.assert_restored("fickle-safe");
         self.session.run(&format!("rm -r state; {restore} --resume"));
         self.assert_setting("fickle-safe", "message.timestamp.type", "LogAppendTime");

@@ -295,6 +295,12 @@ fn general_caveats_need_verbose(_: &mut Kafka, _: &str, session: &Session) {
         assert!(has_flink || said.matches("--verbose").count() == 1, "{said}");
         assert!(!said.contains("Debezium"), "{said}");
     }
+    for (flags, has_flink) in
+        [("", true), ("--rename terse=terse-2", false), ("--rename terse=terse-2 --keep-offsets", true)]
+    {
+        let said = session.run(&format!("topicfs restore b $K --verbose --rename brief=brief-2 {flags}"));
+        assert_eq!(said.contains("Flink"), has_flink, "{said}");
+    }
     session.says(0, "add connect-offsets 1 1; topicfs restore d $K 'connect*'", "snapshot.mode=when_needed");
 }
 
@@ -339,10 +345,10 @@ fn read_is_enough_for_the_records_and_each_missing_right_is_named() {
     session.says(
         0,
         "topicfs backup $R b",
-        "the configuration of open is not saved: the user lacks the right DESCRIBE_CONFIGS",
+        "the configuration of open is not saved: the user lacks the ACL DESCRIBE_CONFIGS",
     );
-    session.says(0, "topicfs backup $R b", "groups for which the user lacks the right DESCRIBE");
-    session.says(2, "topicfs restore --execute b $R --rename open=back", "needs the right");
+    session.says(0, "topicfs backup $R b", "groups for which the user lacks the ACL DESCRIBE");
+    session.says(2, "topicfs restore --execute b $R --rename open=back", "needs the ACL");
     session.says(
         0,
         "topicfs restore --execute b $K --rename open=back",

@@ -18,7 +18,7 @@ pub(super) fn check_deleted_topic(session: &Session) {
     session.says(1, "topicfs cat $B t", "b/run-2");
     let times = listed(session, "time");
     session.run(&format!("holds 1 5 -o as_of={} $B t; holds 1 9 -o as_of={} $B t", times[0], times[1]));
-    session.says(2, "topicfs grep -o as_of=2020-01-01 . $B t", "no run as old as as_of");
+    session.says(2, "topicfs grep -o as_of=2020-01-01 . $B t", "no run at or before as_of");
 
     session.says(0, "topicfs backup d $B --keep 0s --grace 0s", "removed 3 runs");
     assert_eq!(listed(session, "run"), [4]);
@@ -63,7 +63,7 @@ fn names_and_patterns_choose_topics_and_the_others_stay_as_they_were() {
     session.run(
         "add pay 3 3; topicfs backup d b other --keep 0s --grace 0s; holds 1 2 b pay; holds 1 2 b other",
     );
-    session.says(0, "topicfs copy --create b pay c", "pay is as old as run 1");
+    session.says(0, "topicfs copy --create b pay c", "pay was last saved in run 1, since later runs");
     session.says(1, "topicfs backup d b pay pya", "not saved: pya");
     session.run("holds 1 3 b pay");
     assert_eq!(listed(&session, "complete"), [true, false]);
@@ -98,10 +98,10 @@ fn a_backup_goes_on_after_a_move_but_not_with_another_cluster() {
     session.says(
         2,
         &format!("{}; topicfs backup d b", name_cluster("other")),
-        "its cluster id is one, and that of SOURCE is other",
+        "its cluster id is one, but SOURCE has other",
     );
     session.says(2, "mkdir home; touch home/letter; topicfs backup d home", "is not empty: it has letter");
-    session.says(2, "topicfs backup d d/b", "can't lie in its source");
+    session.says(2, "topicfs backup d d/b", "can't be inside its source");
     session.says(2, "topicfs grep -o as_of=2030-01-01 . d t", "as_of");
     assert_eq!(listed(&session, "run"), [1, 2]);
 }

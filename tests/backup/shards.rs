@@ -176,7 +176,10 @@ fn a_partition_that_is_fetched_anew_warns_if_it_may_have_missed_a_tombstone() {
     });
     let said = session.run("topicfs backup $S b 2>&1");
     let has_first = session.records("b t/0/log.jsonl")[0].offset == 0;
-    assert!(said.contains("fetched anew") && has_first && said.contains(WARNING), "{has_first}: {said}");
+    assert!(
+        said.contains("fetched again in full") && has_first && said.contains(WARNING),
+        "{has_first}: {said}"
+    );
 }
 
 #[test]

@@ -28,7 +28,8 @@ fn the_check_of_a_large_backup_takes_several_runs_and_finds_each_lost_segment() 
         session.run(&format!(
             "rm -r b/runs b/data/000000{{1[5-9],[23]?}} || true; cp -r start/runs b; mv b/data/*0{run:02}/t-0/*.log lost; echo b/data/*0{run:02} > place"
         ));
-        let found = (26..37).position(|hour| take(hour).contains(&format!("missing or cut: data/{run:08}/")));
+        let found =
+            (26..37).position(|hour| take(hour).contains(&format!("missing or truncated: data/{run:08}/")));
         assert!(found.is_some_and(|slice| (slice == 0) == (run == 2)), "run {run}: {found:?}");
         session.run("holds 1 12 b t");
         session.run(&format!(
@@ -49,8 +50,8 @@ fn list_and_verify_can_be_limited_to_the_newest_runs_or_to_a_period() {
     assert_eq!(numbers(&format!("runs_since={}", times[9])), "10 11 12\n");
     assert_eq!(numbers(&period), "4 5 6\n");
     assert_eq!(numbers(&format!("{period},last_runs=1")), "6\n");
-    session.says(2, "topicfs backup --list -o runs_since=2100-01-01 b", "no kept run lies in this period");
-    session.says(2, "topicfs verify -o last_runs=1 d", "SOURCE is none");
+    session.says(2, "topicfs backup --list -o runs_since=2100-01-01 b", "has no run in this period");
+    session.says(2, "topicfs verify -o last_runs=1 d", "SOURCE is not a backup");
 
     // The last run needs none of the older segments.
     session.run("at +13 topicfs backup --anew d b; truncate -s 70 b/data/*08/t-0/*.log");

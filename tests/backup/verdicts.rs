@@ -15,6 +15,7 @@ use crate::common::python;
 use crate::common::shown::ShownRecord;
 
 const REPARTITION: &str = "app-x-repartition";
+const TORN_PLAN: &str = "transaction consistency not guaranteed: the disks have only parts";
 const TORN: &str = "transactions: unknown: the disks have only parts";
 const JOURNAL: &str = "__transaction_state-0/00000000000000000000.log";
 const CONSISTENT: &str = "transactions: consistent";
@@ -93,7 +94,7 @@ fn check_disks(session: &Session) {
 
     // Only the group shows that there was a transaction.
     mix_disks(session, 1, 0, "out");
-    session.says(0, "topicfs restore d $K in out --rename in=new-in --rename out=new-out", TORN);
+    session.says(0, "topicfs restore d $K in out --rename in=new-in --rename out=new-out", TORN_PLAN);
 
     let purged = format!(
         r"printf '0\n1\n{REPARTITION} 0 2\n' > d/log-start-offset-checkpoint; topicfs salvage --flatten --dry-run -o flat d"
@@ -121,7 +122,7 @@ fn check_moved_files(kafka: &mut Kafka, boot: &str, session: &Session) {
 }
 
 fn check_hidden_group(kafka: &mut Kafka, boot: &str, session: &Session) {
-    const HIDDEN: &str = r#""reason":"the user lacks the right DESCRIBE on these groups: app""#;
+    const HIDDEN: &str = r#""reason":"the user lacks the ACL DESCRIBE on these groups: app""#;
     kafka.run(&["acl", boot, "ALLOW", "READ", "TOPIC", "*"]);
     session.says(0, "topicfs backup --json $R hidden", HIDDEN);
     assert_eq!(session.run("topicfs groups --json hidden"), "");

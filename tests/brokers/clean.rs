@@ -76,10 +76,10 @@ fn clean(broker: &Broker) -> String {
     };
     let dry = dry_run(&broker.data());
     assert!(dry.contains("keyed-0: cleanup.policy=compact (__cluster_metadata: topic)"), "{dry}");
-    assert!(dry.contains("topicfs clean: nothing: its broker may have other defaults"), "{dry}");
+    assert!(dry.contains("topicfs clean: nothing: the broker's server.properties may override"), "{dry}");
     let dry = dry_run(&broker.properties());
     assert!(dry.contains("retention.bytes=10000 (__cluster_metadata: topic)"), "{dry}");
-    assert!(!dry.contains("its broker may have other defaults"), "{dry}");
+    assert!(!dry.contains("the broker's server.properties may override"), "{dry}");
     let output = topicfs().arg("clean").arg(broker.properties()).output().unwrap();
     let told = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{told}{}", String::from_utf8_lossy(&output.stderr));

@@ -122,7 +122,7 @@ fn a_copy_that_is_interrupted_at_random_equals_its_source() {
     assert!(run(&format!("! {copy}")).contains("--append"));
     assert!(run("! topicfs copy --append $a orders $a").contains("the same topic"));
     to.run(&["produce", boot, "copy", "1"]);
-    assert!(run(&format!("! {copy} --resume")).contains("Others have written"));
+    assert!(run(&format!("! {copy} --resume")).contains("Other producers have written"));
     assert_eq!(copied(&cluster), 63_601);
     source.stop(&mut from);
     for node in ["1", "2", "100"] {
@@ -177,7 +177,7 @@ fn the_documents_restore_topics_from_a_bucket() {
     let said =
         run(&format!("{} 2>&1 || echo status $?", scripts(&document("docs/archives.md"))[0].trim_end()));
     assert!(
-        said.contains("311..320 lie behind an open transaction") && said.ends_with("status 1\n"),
+        said.contains("311..320 come after an open transaction") && said.ends_with("status 1\n"),
         "{said}"
     );
     let restored = consume(&mut kafka, &broker.boot, "orders-restored");

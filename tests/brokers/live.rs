@@ -175,7 +175,7 @@ fn single_replicas_can_be_read_compared_and_verified() {
     std::fs::File::options().write(true).open(log).unwrap().write_all_at(b"M", position as u64).unwrap();
     assert_eq!([&whole, &leader, &follower].map(|source| run(&["verify", source]).0), [0, 0, 1]);
     let (code, report) = run(&["diff", &leader, &follower, "both"]);
-    assert!(code == 1 && report.contains("or damage: 1 record, offset 7"), "{report}");
+    assert!(code == 1 && report.contains("or corruption: 1 record, offset 7"), "{report}");
 
     // With too few replicas in sync, the leader takes records but doesn't raise its high watermark.
     kafka.run(&["stop", "2"]);

@@ -51,7 +51,11 @@ fn the_disks_of_three_brokers_give_what_the_cluster_has_served_last() {
                 format!("topicfs copy --create {source} {topic} copy >/dev/null && topicfs cat copy {topic}");
             let (code, output, said) = bash(tempfile::tempdir().unwrap().path(), &restore);
             assert_eq!((code, &output), (0, expected), "{order:?}: {said}");
-            assert_eq!(said.contains("2/elected-0: it has diverged"), *topic == "elected", "{said}");
+            assert_eq!(
+                said.contains("2/elected-0: this replica has diverged"),
+                *topic == "elected",
+                "{said}"
+            );
         }
     }
 }

@@ -112,7 +112,11 @@ fn consumers_go_on_where_a_reset_has_put_them() {
     // The first group is listed, since this user may describe the cluster. The second one doesn't exist.
     for group in ["classic", "secret"] {
         kafka.run(&["acl", boot, "DENY", "ALL", "GROUP", group]);
-        assert!(run(place, 2, &format!("topicfs groups $k {group}")).1.contains("not allowed"));
+        assert!(
+            run(place, 2, &format!("topicfs groups $k {group}"))
+                .1
+                .contains("not authorized: the user needs the DESCRIBE ACL")
+        );
     }
     assert_eq!(run(place, 0, "topicfs groups $k new --summary > /dev/null").1, "");
     assert!(

@@ -18,7 +18,8 @@ fn a_tail_that_has_nothing_to_follow_ends() {
     let data = sample::data();
     let output = run(data.path(), &["tail", "-f", "data", "typo"]);
     assert_eq!((output.status.code(), lossy(&output.stdout)), (Some(1), String::new()));
-    assert_eq!(lossy(&output.stderr), "topicfs: typo: no such file or directory\n");
+    assert_eq!(lossy(&output.stderr), "topicfs: typo: no such file or directory; `topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is \
+         TOPIC/by-key/KEY\n");
 }
 
 #[test]
@@ -53,7 +54,8 @@ fn directories_and_forgotten_words_get_a_suggestion() {
     let data = sample::data();
     let needs = |command: &str| {
         format!(
-            "{command} needs a source and a path in it, as in `topicfs {command} /var/lib/kafka/data orders/0/log`"
+            "{command} needs a source and a topic, as in `topicfs {command} kafka://localhost:9092 orders`; \
+             `topicfs topics SOURCE` lists the topics"
         )
     };
     for (words, code, said) in [
@@ -63,10 +65,15 @@ fn directories_and_forgotten_words_get_a_suggestion() {
             "orders/lgo: no such file or directory; did you mean orders/log?".to_owned(),
         ),
         ("cat data orders/1/segments", 1, "orders/1/segments: is a directory".to_owned()),
-        ("cat data/orders-0", 2, needs("cat")),
+        ("cat data", 2, needs("cat")),
+        ("cat data/orders-0", 2, "an argument is missing; try `topicfs cat data orders/0`".to_owned()),
         ("tail orders/0/log", 2, needs("tail")),
         ("tail -5 orders/0/log", 2, needs("tail")),
-        ("version", 2, "unrecognized subcommand 'version'; see `topicfs --help`".to_owned()),
+        (
+            "version",
+            2,
+            "unrecognized subcommand 'version'; see `topicfs --help`\n  topicfs --version".to_owned(),
+        ),
         (
             "cta data orders/0/log",
             2,

@@ -71,7 +71,7 @@ fn config_check_lists_the_topics_of_each_pattern() {
     assert_eq!(lossy(&check(yaml, false).stdout), "c.yaml: fine\n");
     assert_eq!(
         error_of(&check("topics:\n  a:\n    cache_dir: /x\n", true)),
-        "c.yaml:3:5: topics.a: `cache_dir` is one for all topics; it belongs at the top of the file"
+        "c.yaml:3:5: topics.a: `cache_dir` applies to all topics; it belongs at the top of the file"
     );
     assert_eq!(error_of(&check("formats:\n  x: '%o\n", false)), "c.yaml:3:1: found unexpected end of stream");
 }
@@ -88,11 +88,11 @@ fn mistakes_are_reported_in_one_line_with_a_hint() {
     );
     assert_eq!(
         error(&["mount", "-o", "rw", "/data", "/mnt"]),
-        "-o rw: a mount is read-only unless it is for appending: `--rw`, or the option `append`"
+        "-o rw: a mount is read-only; to append records, use `--rw` or the option `append`"
     );
     assert_eq!(
         error(&["mount", "/", "/no/such/place"]),
-        "mountpoint /no/such/place does not exist; `mkdir -p /no/such/place` makes it"
+        "mountpoint /no/such/place does not exist; create it with `mkdir -p /no/such/place`"
     );
     assert_eq!(error(&["umount", "/no/such"]), "/no/such does not exist, so nothing is mounted there");
 }
@@ -249,7 +249,7 @@ fn source_and_mountpoint_must_not_contain_each_other() {
     setup.mountpoint = setup.data.join("mnt");
     fs::create_dir(&setup.mountpoint).unwrap();
     let line = error_of(&setup.mount(&[]).output().unwrap());
-    assert!(line.contains("lies inside the source"), "{line}");
+    assert!(line.contains("is inside the source"), "{line}");
     fs::remove_dir(&setup.mountpoint).unwrap();
 
     setup.mountpoint = outside;
@@ -260,7 +260,7 @@ fn source_and_mountpoint_must_not_contain_each_other() {
     let log = ["--log-file", log.to_str().unwrap()];
     let line =
         error(&["mount", log[0], log[1], setup.mountpoint.to_str().unwrap(), second.to_str().unwrap()]);
-    assert!(line.contains("lies in the topicfs mount on"), "{line}");
+    assert!(line.contains("is inside the topicfs mount on"), "{line}");
 }
 
 #[test]
@@ -318,7 +318,7 @@ fn dead_mounts_are_removed_by_umount_and_by_the_next_mount() {
     die();
     let output = setup.mount(&[]).output().unwrap();
     assert!(output.status.success());
-    let note = format!("took away the dead mount of {}", setup.data.display());
+    let note = format!("removed the dead mount of {}", setup.data.display());
     assert!(lossy(&output.stderr).contains(&note), "{}", lossy(&output.stderr));
     assert_eq!(setup.mounts(), 1);
     fs::read_dir(&setup.mountpoint).unwrap();

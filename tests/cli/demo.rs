@@ -8,8 +8,18 @@ use crate::common::mounted::{self, topicfs};
 use crate::common::process::Run;
 
 /// Texts in the output of the tour, one for each command.
-const SHOWN: [&str; 6] =
-    ["app-logs", "by-offset", "4259", "payment-failed", "\"timestamp_type\": \"CreateTime\"", ".txnindex"];
+const SHOWN: [&str; 10] = [
+    "app-logs",
+    "by-offset",
+    "4259",
+    "payment-failed",
+    "\"timestamp_type\": \"CreateTime\"",
+    ".txnindex",
+    "RETENTION",
+    "\"order\":\"order-5511\"",
+    "\"total\":15",
+    "OLDEST-UNREAD",
+];
 
 fn assert_tour(output: &std::process::Output) {
     let printed = String::from_utf8_lossy(&output.stdout);

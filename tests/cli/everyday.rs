@@ -140,7 +140,7 @@ fn local_time_is_that_of_date() {
     assert_eq!(output(data.path(), searched), "UTC\n");
     assert_eq!(bash(data.path(), "TZ=Nowhere/Land topicfs ls -o timezone=local data").0, 2);
 
-    let notes = |command: &str| on_terminal(data.path(), command).matches("is taken as UTC").count();
+    let notes = |command: &str| on_terminal(data.path(), command).matches("is read as UTC").count();
     let two_files = "data t/by-time/2026-07-01T10.txt t/0/by-time/today.txt";
     assert_eq!(notes(&format!("TZ=Asia/Kolkata topicfs cat {two_files}")), 1);
     assert_eq!(notes(&format!("TZ=Asia/Kolkata {searched}")), 1);

@@ -77,7 +77,7 @@ fn directories_without_partitions_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("notes.txt"), "x").unwrap();
     std::fs::create_dir(dir.path().join("photos")).unwrap();
-    assert_says(&refusal(dir.path()), dir.path(), "no Kafka data directory");
+    assert_says(&refusal(dir.path()), dir.path(), "not a Kafka data directory");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn directories_that_only_look_like_partitions_are_refused() {
         std::fs::create_dir(dir.path().join(name)).unwrap();
         std::fs::write(dir.path().join(name).join("system.conf"), "x").unwrap();
     }
-    assert_says(&refusal(dir.path()), dir.path(), "no Kafka data directory");
+    assert_says(&refusal(dir.path()), dir.path(), "not a Kafka data directory");
 }
 
 #[test]

@@ -214,7 +214,7 @@ impl Lab {
                 (self.file(listener, PEM_TRUST), format!("connect_to=other.test{port}={name}"));
             for other in ["127.0.0.1", "other.test"] {
                 let source = format!("kafka://{other}{port}");
-                self.user.fails(&["--command-config", &file, "-o", &redirect, &source], "Behind a tunnel");
+                self.user.fails(&["--command-config", &file, "-o", &redirect, &source], "Through a tunnel");
             }
         }
         self.refuses("SELF", &PEM_TRUST.replace("all.pem", "ca.pem"), "certificate of a CA");
@@ -241,7 +241,11 @@ impl Lab {
         self.like_kcat("TLS", &revoked);
         self.refuses("COMMON", &revoked, "listed in ssl.crl.location");
         self.refuses("SELF", &revoked, "no current list of its issuer");
-        self.refuses("TLS", &revoked.replace("crl.pem", "ca.pem"), "ca.pem: this is no sound list");
+        self.refuses(
+            "TLS",
+            &revoked.replace("crl.pem", "ca.pem"),
+            "ca.pem: this is not a valid certificate revocation list",
+        );
         let suite = |bits| format!("{PEM_TRUST}ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_{bits}");
         self.like_java("OLDER", &suite("128_GCM_SHA256"));
         self.like_kcat("OLDER", &format!("{KCAT_TRUST}ssl.cipher.suites=ECDHE-ECDSA-AES128-GCM-SHA256"));
@@ -394,8 +398,10 @@ impl Lab {
             &[&google],
             "token_command. topicfs can't run the class in sasl.login.callback.handler.class",
         );
-        self.user
-            .fails(&["-o", "token_command=echo my-secret; exit 3", &google], "token_command: it has failed");
+        self.user.fails(
+            &["-o", "token_command=echo my-secret; exit 3", &google],
+            "token_command: the command failed",
+        );
         self.user.fails(
             &["-o", &format!("token_command=echo {} # my-secret", token(2)), &google],
             "refuses the token",

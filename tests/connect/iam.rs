@@ -121,7 +121,7 @@ impl Lab {
             self.set(&keys("bad-secret"));
             self.user.fails(&[&file], "Access denied");
             self.set(&[]);
-            self.user.fails(&[&file], "AWS credentials: there are none");
+            self.user.fails(&[&file], "AWS credentials: none were found");
             self.user.variables.clear();
             self.user.fails(&[&file], "set AWS_REGION");
         }

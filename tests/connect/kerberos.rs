@@ -142,13 +142,13 @@ impl Realm {
     }
 
     fn caches(&self) {
-        self.user.fails(&[self.file("")], "log in with kinit");
+        self.user.fails(&[self.file("")], "get a ticket with kinit");
         self.sh("kinit -c elsewhere -kt ann.keytab ann").succeed();
         self.user.reads(&[self.file(&format!("{MODULE} useTicketCache=true ticketCache=elsewhere;"))]);
         self.sh("kinit -kt ann.keytab ann").succeed();
         self.user.reads(&[self.file("")]);
         self.user.reads(&[self.file(&format!("{MODULE} useTicketCache=true renewTGT=true;"))]);
-        self.user.fails(&[self.file("sasl.kerberos.principal=brief")], "log in with kinit");
+        self.user.fails(&[self.file("sasl.kerberos.principal=brief")], "get a ticket with kinit");
     }
 
     /// The broker's principal has the name `localhost`. topicfs gets an `/etc/hosts` of its own, whose first name is the canonical one.

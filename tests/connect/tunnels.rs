@@ -151,8 +151,11 @@ fn socks(brokers: &Brokers) {
         assert!(user.read("log").contains(&format!("connected to {address}")), "{}", user.read("log"));
     }
     user.fails(&["-o", &proxy("ann:bad-secret@"), &source], "refuses the user or the password");
-    user.fails(&["-o", &proxy(""), &source], "it needs a login");
-    user.fails(&["-o", &proxy("ann:my@own-secret@"), &format!("kafka://{CLOSED}")], "refuses its connection");
+    user.fails(&["-o", &proxy(""), &source], "it needs authentication");
+    user.fails(
+        &["-o", &proxy("ann:my@own-secret@"), &format!("kafka://{CLOSED}")],
+        "target address refused the connection",
+    );
     user.fails(
         &["-o", &proxy("ann:my-secret@").replace("socks5", "http"), &source],
         "-o proxy: expected socks5://",

@@ -443,7 +443,7 @@ fn on_damage_error_makes_commands_and_reads_fail() {
     let (code, printed, said) = run(&["ls", "-l", source, "seg-size/0"]);
     assert!(
         code == Some(0)
-            && said.lines().all(|line| line.starts_with("topicfs: damage in the source"))
+            && said.lines().all(|line| line.starts_with("topicfs: corrupt data in the source"))
             && !printed.is_empty(),
         "{said}"
     );

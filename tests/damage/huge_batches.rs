@@ -99,7 +99,7 @@ fn without_memory_for_a_batch_each_command_fails_and_says_why() {
             let said = output + &said;
             assert!(matches!(code, 1 | 2), "{codec:?} {command}: {code}: {said}");
             assert!(
-                said.contains("not enough memory") && !said.contains("damage"),
+                said.contains("not enough memory") && !said.contains("damage") && !said.contains("corrupt"),
                 "{codec:?} {command}: {said}"
             );
         }

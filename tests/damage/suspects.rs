@@ -66,7 +66,7 @@ fn a_damaged_length_or_magic_is_corrected_with_the_checksum() {
         let (records, marks) = second_of_three(|bytes| bytes[at] ^= mask);
         assert_eq!(records, expected, "byte {at}, mask {mask:#x}");
         let cause = marks[0]["cause"].as_str().unwrap();
-        assert!(cause.contains("the checksum is right for size") && cause.ends_with("magic 2"), "{cause}");
+        assert!(cause.contains("the checksum matches size") && cause.ends_with("magic 2"), "{cause}");
     }
 }
 

@@ -106,7 +106,7 @@ fn each_kind_of_files_is_read_in_pieces_from_any_directory() {
         &data,
         2,
         "gzip data.tar; topicfs splits data.tar.gz",
-        "a compressed tar file can't be read in pieces",
+        "a compressed tar file can't be read in splits",
     );
 }
 

@@ -31,9 +31,9 @@ const RESTORE: &str = "restore";
 /// The commands that describe single files, change a source, or need none.
 const NO_READERS: &str = "ls index manifest dump append recover clean reindex truncate umount demo cache config completions man help";
 /// Each message about a fault has one of these.
-const FAULTS: [&str; 3] = ["are missing behind it", " says that ", "may hide newer commits"];
+const FAULTS: [&str; 3] = ["are missing after it", " says that ", "may hide newer commits"];
 /// These say what other copies have, which is no alarm.
-const NOTES: [&str; 2] = ["it has diverged from", "it has the older offsets"];
+const NOTES: [&str; 2] = ["this replica has diverged from", "this replica has the older offsets"];
 
 #[derive(Clone, Copy)]
 enum Medium<'a> {

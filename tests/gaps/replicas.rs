@@ -55,7 +55,7 @@ fn a_copy_refuses_replicas_that_cannot_be_told_apart() {
         let directory = replicas(&change);
         let outputs = ["a,b", "b,a"].map(|source| {
             let (_, said) = run(&directory, 2, &format!("topicfs copy --create {source} t copy"));
-            assert!(said.contains(cause) && said.contains("name only the right one"), "{said}");
+            assert!(said.contains(cause) && said.contains("pass only the correct one"), "{said}");
             assert!(!directory.path().join("copy").exists());
             run(&directory, 2, &format!("topicfs grep . {source} t"));
             let (output, said) = run(&directory, 0, &format!("topicfs cat {source} t"));
@@ -72,7 +72,7 @@ fn older_records_of_another_copy_are_named() {
         replicas("echo newest | topicfs append -o segment.bytes=150 b t/0; rm b/t-0/00000000000000000000.*");
     for script in ["topicfs cat a,b t", "topicfs grep . a,b t", "topicfs copy --create a,b t copy"] {
         let (_, said) = run(&directory, 0, script);
-        assert!(said.contains("a/t-0: it has the older offsets 0..1"), "{script}: {said}");
+        assert!(said.contains("a/t-0: this replica has the older offsets 0..1"), "{script}: {said}");
     }
 }
 
@@ -100,7 +100,7 @@ fn a_mount_says_when_another_copy_has_overtaken_its_choice() {
     let cat = format!("cat {}", mounted.path("t/0/log").display());
     assert_eq!(run(&directory, 0, &cat).0, "both\nlate\n");
     run(&directory, 1, &format!("seq 3 | topicfs append a t/0; {cat}"));
-    assert!(mounted.log().contains("a/t-0: it has grown beyond"), "{}", mounted.log());
+    assert!(mounted.log().contains("a/t-0: this replica has grown beyond"), "{}", mounted.log());
 }
 
 #[test]
@@ -108,5 +108,5 @@ fn a_copy_that_may_have_lost_the_lead_by_damage_is_named() {
     let directory = replicas(
         "rm a/*-checkpoint; head -c 20 /dev/zero | tr '\\0' '\\377' >> a/t-0/00000000000000000000.log",
     );
-    assert!(run(&directory, 0, "topicfs cat a,b t").1.contains("a/t-0: its end is damaged"));
+    assert!(run(&directory, 0, "topicfs cat a,b t").1.contains("a/t-0: the end of this replica is corrupt"));
 }

@@ -64,7 +64,7 @@ fn check(seed: u64, store: Option<&Store>) {
         for on_damage in ON_DAMAGE {
             let answer = broken.run(&script, on_damage);
             let has_no_file =
-                answer.status == 1 && answer.messages.iter().any(|line| line.ends_with("aborted or damaged"));
+                answer.status == 1 && answer.messages.iter().any(|line| line.ends_with("aborted or corrupt"));
             let is_named = names_fault(&answer) && (on_damage == "skip" || answer.status != 0);
             if answer.lines != expected.lines && !is_named && !has_no_file {
                 silent.push(format!("{selection}, on_damage={on_damage}: {answer:?}"));
@@ -112,8 +112,8 @@ fn selections(place: i64, numbers: &mut Numbers) -> Vec<String> {
 
 fn names_fault(answer: &Answer) -> bool {
     let words = [
-        "damage in",
-        "damage before",
+        "corrupt data in",
+        "corrupt data before",
         "are missing",
         " says that ",
         "bytes at position",

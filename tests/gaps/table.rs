@@ -63,7 +63,7 @@ fn each_reader_names_each_fault_and_ends_with_its_documented_status() {
             "checksum",
         ),
         ("echo nonsense > d/log-start-offset-checkpoint".to_owned(), "deleted records may be shown"),
-        ("tar -b1 -cf a d; rm -r d; head -c -1024 a > d".to_owned(), "the archive is cut"),
+        ("tar -b1 -cf a d; rm -r d; head -c -1024 a > d".to_owned(), "the archive is truncated"),
     ];
     for (change, message) in
         some_of(faults.into_iter().filter(|(change, _)| !change.starts_with("tar") || has("tar")))
@@ -291,7 +291,7 @@ fn the_cache_never_hides_damage_from_a_look_up() {
     );
     for (status, name) in [(1, "by-key/k1"), (0, "by-time/2020-01.txt")].repeat(2) {
         let (_, said) = run(&directory, status, &format!("topicfs cat -o cache_dir=$PWD/cache d t/0/{name}"));
-        assert!(said.contains("damage in the source"), "{name}: {said}");
+        assert!(said.contains("corrupt data in the source"), "{name}: {said}");
     }
     run(&directory, 0, "find cache -name '*keys*' | grep .");
 }

@@ -5,6 +5,7 @@
 //! | `first_tries` | the lines of `first-tries.txt`, on a real broker |
 //! | `reading` | patterns, `head`, `--count`, tables and times |
 //! | `reports` | reports as JSON |
+//! | `rules` | wrong command lines that no table knows |
 //! | `short_answers` | answers that lack records, or may |
 //! | `writing` | documents, keys and the exports of other tools |
 //! | `brokers` | deleted records, kcat's own exports, and a log shipper |
@@ -13,5 +14,6 @@ mod brokers;
 mod first_tries;
 mod reading;
 mod reports;
+mod rules;
 mod short_answers;
 mod writing;

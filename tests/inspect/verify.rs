@@ -950,9 +950,9 @@ fn the_fate_of_a_swap_file_is_reported() {
             .unwrap()
             .cause
     };
-    assert!(told(None).contains("puts it in its place"));
+    assert!(told(None).contains("completes the swap"));
     assert!(told(Some(0)).contains("a broker removes this one"));
-    assert!(told(Some(7)).contains("puts it in its place"));
+    assert!(told(Some(7)).contains("completes the swap"));
 }
 
 /// A broker may delete a topic after it was listed and before it is checked.

@@ -107,5 +107,5 @@ fn findings_do_not_depend_on_the_spelling() {
     let clusters = "for d in a b; do printf 'version=0\\ncluster.id=%s' $d > $d/meta.properties; done; topicfs verify a b";
     let (_, found) = findings(directory.path(), clusters);
     assert!(!found.iter().any(|line| line.contains("topic_id")), "{found:?}");
-    assert!(found.iter().any(|line| line.contains("two clusters")), "{found:?}");
+    assert!(found.iter().any(|line| line.contains("belong to different clusters")), "{found:?}");
 }

@@ -273,7 +273,10 @@ fn the_mounts_configuration_overrides_the_clusters() {
     assert_eq!(value(&plain, "min.insync.replicas"), ("2".to_owned(), of_topic));
     assert_eq!(value(&plain, "segment.bytes"), ("1073741824".to_owned(), "default"));
     let refused: Vec<String> = plain.refused.iter().map(ToString::to_string).collect();
-    assert_eq!(refused, ["segment.bytes can't be \"a lot\" (__cluster_metadata: topic): ignored"]);
+    assert_eq!(
+        refused,
+        ["segment.bytes has the invalid value \"a lot\" (__cluster_metadata: topic): ignored"]
+    );
     let policy = plain.policy();
     assert_eq!((policy.delete, policy.compact, policy.retention_ms), (true, true, Some(10)));
     // A mount only deletes records if its own configuration has a policy.

@@ -118,7 +118,7 @@ fn groups_of_a_missing_partition_are_unknown_and_not_absent() {
     let (unknown, absent, known) = (ask("g-classic"), ask("nobody"), ask("g-eos"));
     let said = |output: &std::process::Output| String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(unknown.status.code(), Some(2), "{}", said(&unknown));
-    assert!(said(&unknown).contains("partition 0 of __consumer_offsets would have it"), "{}", said(&unknown));
+    assert!(said(&unknown).contains("it belongs to partition 0 of __consumer_offsets"), "{}", said(&unknown));
     assert_eq!((absent.status.code(), known.status.code()), (Some(1), Some(0)), "{}", said(&absent));
 }
 

@@ -223,7 +223,10 @@ fn the_summary_begins_with_the_oldest_unread_record() {
         table,
         format!("{header}\nstuck Stable 1 - yes 1h30m orders/0/by-offset/0 no commit in 1 partition\n")
     );
-    assert_eq!(said, "topicfs: orders/0 is unknown: the committed offset lies behind the end of the log\n");
+    assert_eq!(
+        said,
+        "topicfs: orders/0 is unknown: the committed offset 5000 is past the log end offset (1000)\n"
+    );
     assert!(
         data.run(0, "topicfs groups d overtaken")
             .1
@@ -269,7 +272,7 @@ fn a_consumer_is_not_said_to_wait_behind_damage() {
     data.log(OFFSETS, 0, 0).add(vec![commit("g", "orders", 0, Some(1))]);
     data.run(0, "printf X | dd of=d/orders-0/00000000000000000000.log bs=1 seek=150 conv=notrunc");
     assert_eq!(data.json("topicfs cat d groups/g/offsets.jsonl", &["lag", "waiting"]), json!([[2, null]]));
-    assert!(data.run(2, "topicfs groups d g --skip orders/0").1.contains("is damaged at position"));
+    assert!(data.run(2, "topicfs groups d g --skip orders/0").1.contains("is corrupt at position"));
 }
 
 #[test]
@@ -358,12 +361,12 @@ fn one_line_says_why_a_table_is_empty_or_a_file_is_missing() {
         (&empty, 0, "groups d --summary", "there is no group"),
         (&empty, 0, "cat d groups.tsv", "there is no group"),
         (&data, 0, "groups d idle", "idle: the group has no commit and no assignment"),
-        (&data, 0, "cat d groups/fine/next.jsonl", "no record waits"),
+        (&data, 0, "cat d groups/fine/next.jsonl", "the group has no unread records"),
         (&data, 0, "cat d groups/ahead/members.tsv", "no members"),
         (&data, 1, "cat d transactions.tsv", "no topic __transaction_state"),
         (&data, 1, "cat d/orders-0 groups/g/offsets.tsv", "no topic __consumer_offsets"),
         (&data, 1, "cat d trimmed/0/by-offset/10.json", "the log begins at offset 150"),
-        (&data, 1, "cat d paid/0/by-offset/2", "a transaction's marker"),
+        (&data, 1, "cat d paid/0/by-offset/2", "a transaction marker"),
         (
             &data,
             1,
@@ -411,19 +414,25 @@ fn a_plan_shows_the_offsets_that_would_be_skipped_or_repeated() {
         );
     }
     for (arguments, cause) in [
-        ("fine --skip orders/1", "orders/1: no record waits"),
+        ("fine --skip orders/1", "orders/1: the group has no unread record to skip"),
         ("fine --skip orders/9", "orders/9: the source has no such partition"),
-        ("fine --to 11 --topic orders/1", "lies behind the end of the log"),
+        ("fine --to 11 --topic orders/1", "offset 11 is past the log end offset (10)"),
         ("fine --to soon", "--to soon: expected"),
         ("fine --to latest --execute", "needs a live cluster"),
         ("fine --execute", "--skip"),
         ("--to latest", "GROUP"),
         ("fine --from-file <(echo orders,1,1.2E+9)", "line 1: expected TOPIC,PARTITION,OFFSET"),
-        (r"fine --from-file <(printf 'orders,1,1\norders,1,2')", "line 2: orders/1 has the offsets 1 and 2"),
-        (r"fine --from-file <(printf 'orders,1,1\norders,0,1,005')", "line 2: it has 4 columns"),
-        (r"fine --from-file <(printf 'a&amp;b,0,1\norders,1,1')", "line 2: it has 3 columns"),
+        (
+            r"fine --from-file <(printf 'orders,1,1\norders,1,2')",
+            "line 2: orders/1 is listed twice, with the offsets 1 and 2",
+        ),
+        (r"fine --from-file <(printf 'orders,1,1\norders,0,1,005')", "line 2: found 4 columns"),
+        (r"fine --from-file <(printf 'a&amp;b,0,1\norders,1,1')", "line 2: found 3 columns"),
         (r"fine --from-file <(printf 'orders,1,1\norders,9,1')", "line 2: orders/9: the source has no such"),
-        (r"fine --from-file <(printf '\n\norders,1,11')", "line 3: orders/1: offset 11 lies behind the end"),
+        (
+            r"fine --from-file <(printf '\n\norders,1,11')",
+            "line 3: orders/1: offset 11 is past the log end offset (10)",
+        ),
         ("fine --from-file <(echo other,orders,1,1)", "no offset for the group fine"),
     ] {
         let (output, said) = data.run(2, &format!("topicfs groups d {arguments}"));

@@ -232,7 +232,7 @@ fn reads_from_a_dead_directory_fail_after_a_while() {
     assert!(at_once(&format!("cat {point}/dead/0/log")).contains("Input/output error"));
     assert_eq!(at_once(&format!("cat {point}/alive/0/log")), "alive-0\n");
     let problems = at_once(&format!("cat {point}/.topicfs/problems"));
-    assert!(problems.contains("answered nobody for 10 s"), "{problems}");
+    assert!(problems.contains("did not respond for 10 s"), "{problems}");
     let waiting = readers.0.len();
     readers.end(waiting, "KILL");
     drop(stopped);

@@ -187,7 +187,7 @@ fn parts_of_a_remote_store_can_be_opened() {
     let cache = case().join("data/remote-log-index-cache");
     let refused =
         Fs::open(cache.to_str().unwrap(), Options::default(), String::new()).unwrap_err().to_string();
-    assert!(refused.contains("name the store that has the segments"), "{refused}");
+    assert!(refused.contains("pass the remote storage that has the segments"), "{refused}");
 }
 
 #[test]

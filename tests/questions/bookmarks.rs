@@ -224,9 +224,9 @@ fn a_bookmark_belongs_to_its_source_and_selection() {
         ""
     );
     for (content, message) in [
-        ("my notes", "no bookmark"),
+        ("my notes", "not a bookmark"),
         (r#"{"topicfs_bookmark":2}"#, "later release"),
-        (r#"{"topicfs_bookmark":1}"#, "damaged"),
+        (r#"{"topicfs_bookmark":1}"#, "corrupt"),
     ] {
         says(&directory, 2, &format!("printf %s '{content}' > mark; {CAT}"), message);
         assert_eq!(quiet(&directory, "cat mark"), content);

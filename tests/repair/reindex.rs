@@ -147,7 +147,7 @@ fn batches_behind_damage_are_indexed() {
     let output =
         topicfs().args(["reindex", "-o", &interval]).arg(partition.parent().unwrap()).output().unwrap();
     let said = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.code() == Some(1) && said.contains("damage: ") && said.contains(&name), "{said}");
+    assert!(output.status.code() == Some(1) && said.contains("corrupt: ") && said.contains(&name), "{said}");
     assert!(logs(&partition)[&name] == bytes);
     let index = fs::read(partition.join(name.replace(".log", ".index"))).unwrap();
     assert!(index[index.len() - 8..] == whole[whole.len() - 8..], "its last entry is behind the damage");

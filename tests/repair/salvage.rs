@@ -376,10 +376,10 @@ fn salvage_reports_kept_and_skipped_data() {
     assert_eq!(text.replace("kept 1 partition,", "would keep 1 partition,"), dry);
     let expected = "\
         seg-size-0: kept 3 segments, 19 batches, 72 records, 8617 bytes, log start 0, log end 80, \
-        8 offsets between are in no batch\n  \
-        left 00000000000000000025.log at 1429, 1047 bytes, offsets 36 to 43: \
+        8 offsets in that range are in no batch\n  \
+        skipped 00000000000000000025.log at position 1429, 1047 bytes, offsets 36 to 43: \
         checksum is 0xd5c68c82, the batch says 0x9a92e59d\n\
-        kept 1 partition, 3 segments, 19 batches, 72 records, 8617 bytes\nleft 1 piece, 1047 bytes\n";
+        kept 1 partition, 3 segments, 19 batches, 72 records, 8617 bytes\nskipped 1 byte range, 1047 bytes\n";
     assert_eq!(text, expected);
     // The salvaged directory is intact, so salvaging it again skips nothing.
     let again = out.path().join("again");
@@ -405,7 +405,7 @@ fn a_lost_end_is_reported() {
     let out = scratch();
     let (code, text, _) = run(&["--dry-run", "-o", out.path().to_str().unwrap(), &damaged("log-empty-last")]);
     assert_eq!(code, 0);
-    assert!(text.contains("the log went on to 80"), "{text}");
+    assert!(text.contains("the log reached offset 80"), "{text}");
 }
 
 #[test]
@@ -418,13 +418,13 @@ fn salvage_refuses_destinations_with_files_or_inside_the_source() {
         assert!(code == 2 && error.contains(why), "{code} {error}");
         assert_eq!(files(copy.path()), before);
     };
-    refused(&format!("{source}/new"), &[], "must not share a directory");
-    refused(source, &[], "must not share a directory");
+    refused(&format!("{source}/new"), &[], "overlaps with the source");
+    refused(source, &[], "overlaps with the source");
     let full = tempfile::tempdir().unwrap();
     fs::write(full.path().join("x"), "").unwrap();
     refused(full.path().to_str().unwrap(), &[], "is not empty");
     let new = full.path().join("new");
-    refused(new.to_str().unwrap(), &["seg-size/1"], "no partition has this name");
+    refused(new.to_str().unwrap(), &["seg-size/1"], "matches no partition; use names");
     refused(full.path().join("a/b").to_str().unwrap(), &[], "o such file or directory");
     let partition = format!("{source}/seg-size-0");
     let (code, _, error) = run(&["-o", &format!("{source}/out"), &partition]);
@@ -441,7 +441,7 @@ fn leftovers_are_only_salvaged_by_name() {
     let to = |name: &str| out.path().join(name).into_os_string().into_string().unwrap();
     let (code, text, _) = run(&["-o", &to("all"), &source]);
     assert_eq!(code, 0);
-    assert!(text.contains("name jb-unknown/7.stray to take it"), "{text}");
+    assert!(text.contains("select jb-unknown/7.stray to salvage it"), "{text}");
     assert!(out.path().join("all/data-a/meta.properties").exists());
     assert!(out.path().join("all/data-b/meta.properties").exists());
     let (code, text, _) = run(&["-o", &to("stray"), &source, "jb-unknown/7.stray", "jb-gone/*.delete"]);
@@ -464,7 +464,7 @@ fn one_partition_or_one_segment_can_be_salvaged() {
     let out = scratch();
     let to = |name: &str| out.path().join(name).into_os_string().into_string().unwrap();
     let (code, text, _) = run(&["-o", &to("partition"), &partition]);
-    assert_eq!((code, text.lines().last()), (0, Some("left 0 pieces, 0 bytes")));
+    assert_eq!((code, text.lines().last()), (0, Some("skipped 0 byte ranges, 0 bytes")));
     assert_eq!(all_batches(&out.path().join("partition/seg-size-0")), all_batches(Path::new(&partition)));
     let (code, text, _) = run(&["-o", &to("segment"), &format!("{partition}/00000000000000000025.log")]);
     assert_eq!(code, 0, "{text}");
@@ -538,7 +538,7 @@ fn snapshots_with_later_offsets_are_rebuilt() {
     let output =
         mounted::topicfs().args(["salvage", source, "-o", target.to_str().unwrap()]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
-    assert!(text.contains("knows of offsets behind the one in its name"), "{text}");
+    assert!(text.contains("has offsets at or after the one in its name"), "{text}");
     let made = target.join(partition.file_name().unwrap()).join(&names[0]);
     let made = topicfs::format::snapshot::parse(&fs::read(made).unwrap()).unwrap();
     let by_producer = |mut entries: Vec<topicfs::format::snapshot::ProducerEntry>| {

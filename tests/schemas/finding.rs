@@ -248,11 +248,11 @@ fn a_value_that_outlives_its_tombstone_is_named_with_the_command_that_deletes_it
         "t-1",
         [later(keyed("00 00000002 d20f 0265", "")), later(keyed("6b", "61")), later(keyed("6b", ""))],
     );
-    assert!(!data.failure("cat data t/by-key/k").contains("lives on"));
+    assert!(!data.failure("cat data t/by-key/k").contains("still has a value"));
     for survivor in ["t/0/by-offset/1", "t/0/by-offset/0"] {
         let said = data.failure(r#"cat data 't/by-key/{"id":1001}'"#);
-        assert!(said.contains(&format!("its value lives on in {survivor}")), "{said}");
+        assert!(said.contains(&format!("still has a value in {survivor}")), "{said}");
         data.output(&said.split('`').nth(1).unwrap().replace("SOURCE", "data"));
     }
-    assert!(!data.failure(r#"cat data 't/by-key/{"id":1001}'"#).contains("lives on"));
+    assert!(!data.failure(r#"cat data 't/by-key/{"id":1001}'"#).contains("still has a value"));
 }

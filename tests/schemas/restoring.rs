@@ -124,7 +124,7 @@ fn java_reads_restored_values_from_a_registry_whose_ids_were_taken() {
     let restore = format!("topicfs restore --execute b {destination}");
     for (words, cause) in [
         ("'*content*'", "which means another schema in the destination. --register-schemas"),
-        ("keyed --register-schemas", "in the registry's mode IMPORT"),
+        ("keyed --register-schemas", "in the registry's IMPORT mode"),
         ("avro-header --register-schemas", "global ids are not rewritten"),
     ] {
         let said = data.failure(&format!("{restore} {words} >&2"));

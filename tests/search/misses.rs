@@ -25,13 +25,13 @@ fn damage_that_costs_records_is_named_once() {
                 "{} {order}",
                 case.name
             );
-            if warned.contains("damage in the source") && !warned.contains("zero-tail") {
+            if warned.contains("corrupt data in the source") && !warned.contains("zero-tail") {
                 assert!(
                     code == 2 && said.contains(" bytes at position "),
                     "{} {order}: {code} {said}",
                     case.name
                 );
-                assert!(!said.contains("damage in the source"), "{}: {said}", case.name);
+                assert!(!said.contains("corrupt data in the source"), "{}: {said}", case.name);
                 named += 1;
             }
         }

@@ -199,7 +199,7 @@ fn users_can_replace_and_unmount_their_dead_mounts() {
     namespace.fails(MOUNTER, &die);
     let output = namespace.run(MOUNTER, &mount(""));
     let note = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success() && note.contains("took away the dead mount of"), "{note}");
+    assert!(output.status.success() && note.contains("removed the dead mount of"), "{note}");
     namespace.ok(MOUNTER, r#"ls "$W/mnt/codec-none/0" && topicfs umount "$W/mnt" && gone"#);
 }
 

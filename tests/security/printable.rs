@@ -126,7 +126,7 @@ fn logs_show_names_escaped() {
     fs::read(mount.path("t/0/log")).expect("records");
     let logged = mount.log();
     assert_printable("log", logged.as_bytes());
-    assert!(logged.contains("damage in the source") && logged.contains("[31mred"), "{logged}");
+    assert!(logged.contains("corrupt data in the source") && logged.contains("[31mred"), "{logged}");
     assert!(logged.lines().all(|line| line.starts_with("20")), "each line is a message: {logged}");
 }
 

@@ -104,7 +104,7 @@ fn broken_keys_are_refused_with_their_cause_and_not_shown() {
         (rsa.replacen("PRIVATE KEY-----\n", "", 1).replacen('\n', "-----\n", 1), "cut off"),
         (rsa[..rsa.len() / 2].to_owned(), "cut off"),
         (rsa.replacen("MII", "M*I", 1), "not base64"),
-        (rsa.replacen("MII", "AAA", 1), "key is damaged"),
+        (rsa.replacen("MII", "AAA", 1), "key is corrupt"),
         (body(&rsa), "neither a certificate nor a private key"),
         (secrets.text("odd.pem"), "P-256"),
         (secrets.text("encrypted.pem"), "its key is encrypted"),

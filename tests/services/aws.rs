@@ -111,7 +111,7 @@ fn a_source_of_credentials_that_fails_is_not_replaced_by_the_next() {
     let container = Web::start(|_, _| reply("404 Not Found", ""));
     for (variables, cause) in [
         (&[("AWS_PROFILE", "prdo")][..], "no profile \"prdo\""),
-        (&[("AWS_DEFAULT_PROFILE", "prod")], "credential_process: it has failed"),
+        (&[("AWS_DEFAULT_PROFILE", "prod")], "credential_process: the command failed"),
         (&[("AWS_ROLE_ARN", ROLE), ("AWS_WEB_IDENTITY_TOKEN_FILE", "HOME/token")], "HTTP status 403"),
     ] {
         let mut user = user_of(&server);

@@ -83,7 +83,7 @@ fn copies_and_backups_go_on_until_the_records_really_differ() {
             all += &cluster.fill(0, offsets.clone(), 0);
             scripts.succeed(&copy);
             let (code, said) = scripts.run(&backup);
-            assert!(code == 0 && !said.contains("anew"), "seed {seed}: {said}");
+            assert!(code == 0 && !said.contains("fetched again"), "seed {seed}: {said}");
             assert_eq!(
                 scripts.succeed("topicfs cat copy t/0/log.tsv && topicfs cat backup t/0/log.tsv"),
                 all.repeat(2),

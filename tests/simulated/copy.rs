@@ -126,7 +126,7 @@ fn a_copy_sends_nothing_while_a_batch_stays_unreplicated_and_can_be_resumed_late
 
 #[test]
 fn a_batch_that_arrives_too_late_is_reported() {
-    for (records, place) in [(100, "between those of the copy"), (3, "behind the copy, from offset 3 on")] {
+    for (records, place) in [(100, "between those of the copy"), (3, "after the copy, from offset 3 on")] {
         let transfer = Transfer::new(1, records);
         transfer.interrupt(0, Stage::Overtaken);
         let said = transfer.ends_with(1, "");

@@ -313,7 +313,7 @@ fn a_command_uses_no_cached_gap_of_another_replica() {
         assert_eq!(cat("0/by-offset/2..4.txt").1, "0 3 \n");
         cluster.with(|state| state.logs[0] = uncleaned_replica());
         let (_, output, said) = cat(path);
-        assert!(output == expected && !said.contains("another broker"), "{path}: {output}{said}");
+        assert!(output == expected && !said.contains("the leader of a compacted"), "{path}: {output}{said}");
     }
 }
 
@@ -330,7 +330,10 @@ fn a_mount_that_keeps_the_gaps_of_another_replica_warns_until_its_files_are_clos
         cluster.with(|state| state.logs[0] = replica);
         wait_until("the new leader is known", || read("t/0/offsets/latest") == "5\n");
         let shows_value = || read(path).contains("0 0 ");
-        assert!(!shows_value() || mounted.log().contains("another broker has taken over"), "{path}");
+        assert!(
+            !shows_value() || mounted.log().contains("the leader of a compacted partition has changed"),
+            "{path}"
+        );
         drop(open);
         wait_until("the advice has helped", || !shows_value() && read("t/table") == "0 1 \n0 3 \n0 4 \n");
     }
@@ -349,7 +352,10 @@ fn a_table_warns_if_another_follower_answers_for_its_cached_values() {
     (replica.leader, replica.epoch) = (0, 0);
     cluster.with(|state| (state.logs[0], state.follower) = (replica, Some(2)));
     let table = read("t/table");
-    assert!(table == "0 1 \n0 3 \n" || mounted.log().contains("another broker has taken over"), "{table}");
+    assert!(
+        table == "0 1 \n0 3 \n" || mounted.log().contains("the leader of a compacted partition has changed"),
+        "{table}"
+    );
 }
 
 #[test]
@@ -431,7 +437,8 @@ fn the_check_of_rows_outlasts_an_election_and_retention() {
         });
         let (status, output, said) =
             bash(directory.path(), &format!("topicfs cat {} t/table", cluster.spec()));
-        let (rows, warning) = if is_election { (13, "another broker") } else { (9, "retention has deleted") };
+        let (rows, warning) =
+            if is_election { (13, "the leader of a compacted") } else { (9, "retention has deleted") };
         assert!((status, output.lines().count()) == (0, rows) && said.contains(warning), "{output}{said}");
     }
 }

@@ -199,7 +199,7 @@ fn the_policy_of_a_clusters_topic_is_not_guessed() {
     fill(data.path(), "t", 0, 1, Keys::None);
     let meta = "version=1\nnode.id=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAfw\n";
     fs::write(data.path().join("meta.properties"), meta).unwrap();
-    let expected = ["may be a compacted one", "-o cleanup.policy=delete"];
+    let expected = ["may be compacted", "-o cleanup.policy=delete"];
     check_refused(&["-o", "retention.ms=1"], data.path(), data.path(), &expected);
     check_refused(&["-o", "cleanup.policy=delete"], data.path(), data.path(), &["-o retention.ms="]);
     let (code, text) = run(&["clean", "-o", "cleanup.policy=delete,retention.ms=1"], data.path(), &[]);
@@ -263,7 +263,7 @@ fn a_dry_run_shows_the_deletions_of_a_broker_and_of_clean() {
         "{text}"
     );
     assert!(text.contains("\n  goes   segments 0 to "), "{text}");
-    assert!(text.contains("\n  topicfs clean: nothing, until a policy is named"), "{text}");
+    assert!(text.contains("\n  topicfs clean: nothing, until you set a policy"), "{text}");
     let before = logs(data.path());
     let (code, text) = run(&["clean"], data.path(), &["t"]);
     assert_eq!(code, 0, "{text}");
@@ -395,7 +395,7 @@ fn output_directories_inside_a_data_directory_are_refused() {
             let (code, text) = run(words, &data, partitions);
             assert_eq!(code, 2, "{words:?}: {text}");
             let is_told =
-                text.contains("must not share a directory") || text.contains("broker's data directory");
+                text.contains("overlaps with the source") || text.contains("broker's data directory");
             assert!(is_told, "{words:?}: {text}");
         }
     }

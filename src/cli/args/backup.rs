@@ -57,6 +57,9 @@ pub struct BackupArgs {
     /// With --prune: carry out the plan. Without this, nothing is changed
     #[arg(long, requires = "prune", conflicts_with_all = ["destination", "list"])]
     pub(crate) execute: bool,
+    /// With --prune: only print the plan, which is the default
+    #[arg(long, conflicts_with = "execute")]
+    pub(crate) dry_run: bool,
     /// Print a JSON object for each run, or one for the plan of --prune
     #[arg(long)]
     pub(crate) json: bool,
@@ -82,6 +85,9 @@ pub struct RestoreArgs {
     /// Carry out the plan. Without this, nothing is changed
     #[arg(long)]
     pub(crate) execute: bool,
+    /// Only print the plan, which is the default
+    #[arg(long, conflicts_with = "execute")]
+    pub(crate) dry_run: bool,
     /// Continue where an earlier restore has stopped
     #[arg(long)]
     pub(crate) resume: bool,
@@ -94,7 +100,7 @@ pub struct RestoreArgs {
     /// Give a topic another name; may be repeated
     #[arg(long, value_name = "OLD=NEW", value_parser = renaming)]
     pub(crate) rename: Vec<(String, String)>,
-    /// End each partition before its first record of this time or later: 2026-11-28T10:05, @1795391861
+    /// Restore only until this time. Each partition ends before its first record of this time or later: 2026-11-28T10:05, @1795391861
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub(crate) to: Option<String>,
     /// The replication factor of new topics; by default that of the source

@@ -19,7 +19,7 @@ Exit status of all commands:
   1  the command ran and found something: corrupt data, a difference, a path that does not exist
   2  the command could not run, or did not do what it was told
 
-`topicfs COMMAND --help` explains a command. `topicfs help mount` also lists all options for -o.";
+`topicfs COMMAND --help` explains a command, and -h gives a summary. `topicfs help mount` also lists all options for -o.";
 
 const MOUNT_EXAMPLES: &str = "\
 Examples:
@@ -69,19 +69,20 @@ The sample data is unpacked into a new directory in TMPDIR, and is removed when 
 pub(super) const TOPICS_EXAMPLES: &str = "\
 Examples:
   topicfs topics kafka://localhost:9092
-  topicfs topics --sort size data 'app-*'
-  topicfs topics data orders   # also its partitions, and its records over time
+  topicfs topics data orders                # its partitions, start and end offsets, and statistics
+  topicfs topics --sort size data 'app-*'   # disk usage, as with du
   topicfs topics --json data | jq -r 'select(.records > 1000) | .topic'
 
 RECORDS counts offsets, so it includes transaction markers and the records that compaction has removed. `-` means \
-unknown.
+unknown. To create a topic, run `topicfs append --create --partitions 3 SOURCE TOPIC < /dev/null`. To delete, purge or alter a topic, use kafka-topics, kafka-delete-records or kafka-configs.
 
 The exit status is 1 if no topic matches, or if a partition can't be read.";
 
 pub(super) const LS_EXAMPLES: &str = "\
 Examples:
   topicfs ls kafka://localhost:9092
-  topicfs ls -lh data orders/0 'orders/*/tail'";
+  topicfs ls -lh data orders/0 'orders/*/tail'
+  topicfs ls data sensors/schemas   # the schemas of a topic; `cat` prints them";
 
 pub(super) const CAT_EXAMPLES: &str = "\
 Examples:
@@ -89,10 +90,14 @@ Examples:
   topicfs cat kafka://localhost:9092 orders --from last-1h --where '.value.total? > 100'
   topicfs cat kafka://localhost:9092 orders/by-time/last-10m.txt   # from all partitions
   topicfs cat kafka://localhost:9092 orders/follow.jsonl           # new records, until ^C
-  topicfs cat --pretty --key order-4711 data orders
+  topicfs cat --pretty --key order-4711 data orders   # with keys, headers and timestamps
+  topicfs cat --format csv data orders > out.csv   # export
+  topicfs cat --json data orders | jq -r .key      # select fields or columns
+  topicfs cat data orders/info                     # a topic's configuration and offsets
+  topicfs cat kafka://localhost:9092 brokers.tsv   # info on the cluster and its brokers
   topicfs cat --bookmark orders.mark data orders   # only what is new since the last run
   topicfs cat data customers/table.jsonl           # the latest record of each key
-  topicfs cat data orders/0/tail-10.jsonl          # the last ten, with key, headers and timestamp
+  topicfs cat data orders/0/tail-10.jsonl          # the last ten
   topicfs cat -o timezone=local data orders/by-time/2026-11-27T10:00..12:00.txt
   topicfs cat --committed --format jsonl data payments/0
   topicfs cat --format arrow --decoded data shipments > shipments.arrows";
@@ -104,16 +109,16 @@ Examples:
 
 pub(super) const TAIL_EXAMPLES: &str = "\
 Examples:
-  topicfs tail -5 --pretty kafka://localhost:9092 orders
+  topicfs tail -5 --pretty kafka://localhost:9092 orders   # with keys, headers and timestamps
   topicfs tail -f -n 0 kafka://localhost:9092 orders   # only new records, from all partitions
-  topicfs tail -5 --format jsonl --key order-4711 data orders
+  topicfs tail -5 --format jsonl --key order-4711 data orders   # the last records of a key
   topicfs tail -qf data orders/log.jsonl payments/log.jsonl | jq --unbuffered .value";
 
 pub(super) const GREP_EXAMPLES: &str = "\
 Examples:
   topicfs grep order-4711 kafka://localhost:9092
   topicfs grep -i --from last-1h timeout kafka://localhost:9092 'app-*'
-  topicfs grep --newest-first -m 1 --in headers source=carrier data orders
+  topicfs grep --newest-first -m 1 --in headers source=carrier data orders   # find a header
   topicfs grep --key order-4711 '' data orders   # all records of a key
   topicfs grep -F -f ids.txt --format jsonl data orders | jq .value
 
@@ -137,12 +142,13 @@ The exit status is 1 if records are known to be missing, unless you set -o on_da
 pub(super) const GROUPS_EXAMPLES: &str = "\
 Examples:
   topicfs groups kafka://localhost:9092 --summary   # each group's lag, in offsets and in time
-  topicfs groups data warehouse                     # the table of kafka-consumer-groups --describe
+  topicfs groups data warehouse                     # its offsets and members, as in Kafka's tools
+  topicfs groups data --topic orders                # the consumers of a topic
   topicfs cat data groups/warehouse/next.jsonl      # the records that the group gets next
   topicfs groups kafka://localhost:9092 warehouse --skip orders/1   # print the plan
   topicfs groups kafka://localhost:9092 warehouse --to last-1h --execute > old-offsets.csv
 
-Only --execute changes anything, and it needs a live cluster.
+Only --execute changes anything, and it needs a live cluster. To delete a group or its offsets, use kafka-consumer-groups --delete or --delete-offsets.
 
 The exit status is 1 if the group does not exist, and 2 if topicfs can't tell whether it exists.";
 
@@ -198,7 +204,7 @@ Examples:
   topicfs copy --create kafka://localhost:9092 orders saved
   topicfs copy --create -o retention.ms=-1 saved orders kafka://localhost:9092 orders-restored
   topicfs copy --create --from last-1h prod.properties orders test.properties
-  topicfs copy --resume --follow prod.properties orders saved
+  topicfs copy --resume --follow prod.properties orders saved   # mirror or replicate
 
 The copy keeps partitions, order, keys, headers and timestamps. Its offsets may differ. Consumer groups and schemas are \
 not copied: `topicfs backup` saves those too. Only committed records are copied, unless you set \
@@ -210,7 +216,7 @@ pub(super) const BACKUP_EXAMPLES: &str = "\
 Examples:
   topicfs backup kafka://localhost:9092 /srv/backup
   topicfs backup --keep 30d prod.properties s3://backups/prod
-  topicfs backup --list /srv/backup
+  topicfs backup --list /srv/backup                 # its runs, or snapshots
   topicfs backup --list -o last_runs=1 /srv/backup
   topicfs backup --shard 0/4 kafka://localhost:9092 /srv/backup   # a quarter of the next run
   topicfs backup --prune --keep 7d /srv/backup      # print the plan
@@ -237,7 +243,7 @@ The exit status is 1 if records or consumer groups are missing, and 2 if the res
 
 pub(super) const RECOVER_EXAMPLES: &str = "\
 Examples:
-  topicfs recover --dry-run data
+  topicfs recover --dry-run data   # how to fix or repair logs after a crash
   topicfs recover --quarantine /var/tmp/cut data
 
 Without --quarantine, only an incomplete last batch or zeros at the end of a log are truncated. The exit status is 1 if \
@@ -264,6 +270,7 @@ leftovers of a running or killed broker are not reported, or are reported as not
 
 Examples:
   topicfs verify /var/lib/kafka/data
+  topicfs verify --topic orders kafka://localhost:9092
   topicfs verify /etc/kafka/server.properties    # will the broker start?
   topicfs verify --json data-a data-b | jq -r 'select(.severity == \"problem\") | .kind'
   topicfs verify -q orders-0 payments-0/00000000000000000647.log

@@ -49,8 +49,8 @@ pub(crate) struct ResetArgs {
     /// Reset the group's offsets to earliest, latest, an offset, or a time: 2026-11-28T10:05, last-1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub(crate) to: Option<String>,
-    /// With --to: only this topic, partition or pattern; may be repeated
-    #[arg(long = "topic", value_name = "TOPIC[/N]", requires = "to", conflicts_with_all = ["skip", "from_file"])]
+    /// List or reset only this topic, partition or pattern; may be repeated
+    #[arg(long = "topic", value_name = "TOPIC[/N]", conflicts_with_all = ["skip", "from_file"])]
     pub(crate) topics: Vec<String>,
     /// Reset the group's offsets to those in a CSV file with lines of TOPIC,PARTITION,OFFSET
     #[arg(long, value_name = "FILE")]
@@ -61,6 +61,9 @@ pub(crate) struct ResetArgs {
     /// Commit the new offsets, and print the old ones in the format of --from-file. The group must have no active members
     #[arg(long, requires = "goal")]
     pub(crate) execute: bool,
+    /// Only print the plan, which is the default
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
 }
 
 impl ResetArgs {

@@ -27,7 +27,6 @@ pub(in crate::cli) fn parse(words: &[OsString]) -> Option<TopicFs> {
         "tail" => Command::Tail(arguments(words)?),
         "topics" => Command::Topics(arguments(words)?),
         "umount" => Command::Umount(arguments(words)?),
-        "verify" => Command::Verify(arguments(words)?),
         _ => return None,
     };
     Some(TopicFs { log_level: None, command })

@@ -90,6 +90,26 @@ pub(super) const STEPS: &[Step] = &[
         mounted: "ls -l payments/0/segments",
         unmounted: "topicfs ls -l data payments/0/segments",
     },
+    Step {
+        about: "commands need no mount: all topics",
+        mounted: "topicfs topics ../data",
+        unmounted: "topicfs topics data",
+    },
+    Step {
+        about: "a search in all topics",
+        mounted: "topicfs grep -m 1 order-5511 ../data",
+        unmounted: "topicfs grep -m 1 order-5511 data",
+    },
+    Step {
+        about: "a filter in jq's language",
+        mounted: "topicfs head -n 2 --where '.value.total? > 150' ../data orders",
+        unmounted: "topicfs head -n 2 --where '.value.total? > 150' data orders",
+    },
+    Step {
+        about: "the lag of consumer groups",
+        mounted: "topicfs groups --summary ../data",
+        unmounted: "topicfs groups --summary data",
+    },
 ];
 
 /// Runs all commands and prints each before its output. If a command fails, the tour continues and the exit

@@ -60,14 +60,14 @@ pub fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
                 .iter()
                 .for_each(|lag| result_bytes(GroupStanding::new(lag, &known, now()).offsets_jsonl()));
         }
-        _ => groups.groups.iter().for_each(|lag| print_table(&fs, lag)),
+        _ => groups.groups.iter().for_each(|lag| print_table(&fs, args, lag)),
     }
     print_gaps(&fs, args, &groups);
     Ok(ExitCode::SUCCESS)
 }
 
 /// As in Kafka's tools, a group without members is named on standard error.
-fn print_table(fs: &Fs, lag: &GroupLag) {
+fn print_table(fs: &Fs, args: &GroupsArgs, lag: &GroupLag) {
     let (name, kind) = (&lag.group.name, lag.group.kind);
     let subject = if kind == GroupType::Share { "Share group" } else { "Consumer group" };
     match lag.group.state() {
@@ -76,7 +76,7 @@ fn print_table(fs: &Fs, lag: &GroupLag) {
         _ => {}
     }
     print!("{}", table::render(lag));
-    if lag.partitions.is_empty() {
+    if lag.partitions.is_empty() && args.reset.topics.is_empty() {
         let offsets = Node::Coordinator(CoordinatorNode::OfGroup(name.as_bytes().into(), GroupFile::Offsets));
         fs.why_empty(&offsets).inspect(|cause| eprintln!("topicfs: {name}: {cause}"));
     }

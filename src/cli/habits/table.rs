@@ -15,18 +15,20 @@ pub(super) const COMMANDS: [(&[&str], &str); 6] = [
             "describe consumer-group",
             "describe cg",
             "reset offset",
+            "reset offsets",
+            "group seek",
             "group list",
             "group describe",
-            "group seek",
+            "consumer-groups",
             "lag",
         ],
         "groups",
     ),
-    (
-        &["get topics", "list topics", "describe topic", "topic list", "topic describe", "list", "describe"],
-        "topics",
-    ),
+    (&["topic list", "topic describe", "list", "describe"], "topics"),
 ];
+
+/// The verbs with which other tools show topics and groups. Our commands do that by default.
+pub(super) const LOOKING_VERBS: [&str; 5] = ["list", "ls", "get", "show", "describe"];
 
 /// The commands in which it applies, the flags, a regular expression for their value, and the effect.
 pub(super) type Habit = (&'static str, &'static str, &'static str, Effect);
@@ -38,7 +40,7 @@ pub(super) enum Effect {
     /// Another command, and its flags.
     Command(&'static str, &'static str),
     Source(&'static str),
-    /// The value is a topic or a group.
+    /// The value is a topic, a group or a destination.
     Name,
     Partition,
     /// From the first record, as all commands but `tail` read anyway.
@@ -68,13 +70,21 @@ pub(super) const HABITS: &[Habit] = &[
     (KCAT, "-C -P -L", NO_VALUE, Flags("")),
     (KCAT, "-Q", NO_VALUE, Advice("`topicfs cat SOURCE TOPIC/0/offsets/TIME` prints the offset of a time")),
     (ALL, "-b", r"(?:kafka://)?(.+:\d+)", Source("kafka://$1")),
-    (ALL, "--brokers --bootstrap-server --broker-list", ANY, Source("kafka://$0")),
+    (ALL, "--brokers --broker --bootstrap-server --bootstrap-servers --broker-list", "(?:kafka://)?(.+)", Source("kafka://$1")),
+    (ALL, "--source --cluster --server --log-dirs --data-dir", ANY, Source("$0")),
+    (ALL, "--destination --dest --target --include", ANY, Name),
+    ("copy backup restore", "--from", ".+://.+", Source("$0")),
+    ("copy backup restore", "--to", ".+://.+", Name),
+    ("backup", "--to --output -r --repo", ANY, Name),
+    ("restore verify", "-r --repo", ANY, Source("$0")),
     (ALL, "-X", "brokers=(.+)", Source("kafka://$1")),
     (ALL, "--consumer.config --producer.config", ANY, Flags("--command-config $0")),
-    ("cat head tail grep append topics", "-t --topic", "[^-].*", Name),
+    ("groups verify", "-t --topics", ANY, Flags("--topic $0")),
+    ("cat head tail grep append topics copy backup restore", "-t", "[^-].*", Name),
+    (ALL, "--topic --topics", ANY, Name),
     (RECORDS, "-p --partition", r"\d+(,\d+)*", Partition),
     (READ, "--partitions", r"\d+(,\d+)*", Partition),
-    (READ, "-r --schema-registry --schema-registry-url", ANY, Flags("--decoded -o schema_registry=$0")),
+    (READ, "-r --schema-registry --schema-registry-url", ".+:.+", Flags("--decoded -o schema_registry=$0")),
     (ALL, "--schema-registry --schema-registry-url", ANY, Flags("-o schema_registry=$0")),
     (RECORDS, "--key-encoding", ANY, Flags("-o key=$0")),
     (RECORDS, "--value-encoding", ANY, Flags("-o value=$0")),
@@ -115,6 +125,8 @@ pub(super) const HABITS: &[Habit] = &[
     (READ, "-s --key-deserializer --value-deserializer", NO_VALUE, Advice("-o key=long and -o value=int name plain types, and --decoded uses schemas")),
     (RECORDS, "--proto-file --protoset-file --key-proto-type --value-proto-type", NO_VALUE, Advice("-o schemas=DIRECTORY,value_schema=MESSAGE names a Protobuf type")),
 
+    ("grep", "-r -R -n -E -P -H -a --recursive --line-number --extended-regexp", NO_VALUE, Flags("")),
+
     ("append", "--separator", ANY, Flags("-K $0")),
     ("append", "--property --reader-property", r"(parse\.key|key\.separator)=.*", Advice("-K SEPARATOR splits the keys off")),
     ("append", "-H --header", "([^=:]+):([^=]*)", Flags("-H $1=$2")),
@@ -128,7 +140,6 @@ pub(super) const HABITS: &[Habit] = &[
     ("topics groups", "--list --describe --all-groups --all-topics --reset-offsets --dry-run", NO_VALUE, Flags("")),
     ("topics", "-p --print-partitions", NO_VALUE, Flags("")),
     ("groups", "-g --group", ANY, Name),
-    ("groups", "--topics", ANY, Flags("--topic $0")),
     ("groups", "--oldest --to-earliest", NO_VALUE, Flags("--to earliest")),
     ("groups", "--newest --to-latest", NO_VALUE, Flags("--to latest")),
     ("groups", "--to", "start", Flags("--to earliest")),

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::catalog::Catalog;
 use crate::client::Cluster;
+use crate::format::names::PartitionDir;
 use crate::inspect::verify::data_directory::{self, DataDirectory};
 use crate::inspect::verify::live::Unchecked;
 use crate::inspect::verify::partition::Job;
@@ -17,7 +18,7 @@ use crate::inspect::verify::report::{Progress, Report};
 use crate::inspect::verify::segment::{self, SegmentReport};
 use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
-use crate::log::backup::check;
+use crate::log::backup::check::{self, Wanted};
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::opening::OpenRun;
 use crate::log::partition::Places;
@@ -45,6 +46,11 @@ pub struct Plan {
 impl Plan {
     /// Lists a source, and reads its checkpoints. They must be read before the logs: a running broker writes to the log first.
     pub fn new(source: &Catalog) -> Self {
+        Self::of_partitions(source, &|_| true)
+    }
+
+    /// Like [`Self::new`], for some partitions. A problem that belongs to no partition is still reported.
+    pub(crate) fn of_partitions(source: &Catalog, is_wanted: Wanted<'_>) -> Self {
         let tree = source.tree();
         let mut top = tree.notes.clone();
         let mut directories: HashMap<PathBuf, Arc<DataDirectory>> = HashMap::new();
@@ -56,7 +62,8 @@ impl Plan {
             top.extend(bootstrap(path, source));
             directories.insert(real(path), Arc::new(directory));
         }
-        let partitions = sources::partitions(&tree);
+        let mut partitions = sources::partitions(&tree);
+        partitions.retain(|partition| is_wanted(&partition.name));
         top.extend(topic_ids::check(source, &partitions));
         top.extend(partitions.iter().flat_map(|partition| partition.noted_gaps()).map(|gap| gap.problem));
         for abandoned in source.abandoned() {
@@ -67,6 +74,11 @@ impl Plan {
             ));
         }
         top.dedup();
+        top.retain(|problem| {
+            let name = problem.file.file_name().and_then(|name| PartitionDir::parse(name.to_str()?));
+            let is_root = source.data_directories().any(|directory| directory == problem.file);
+            is_root || name.is_none_or(|name| is_wanted(&name.partition))
+        });
         let mut jobs = Vec::new();
         for partition in partitions {
             let around = sources::data_directory_of(&partition);
@@ -125,8 +137,21 @@ impl Plan {
 
     /// Checks everything with `threads` threads, and calls `emit` with each partition's report in order.
     pub fn run(self, threads: usize, progress: Progress<'_>, emit: &mut (dyn FnMut(Report) + Send)) {
+        self.run_for(&|_| true, threads, progress, emit);
+    }
+
+    /// Like [`Self::run`]. Of a backup's segments, it compares only those of the wanted partitions with their checksums.
+    pub(crate) fn run_for(
+        self,
+        is_wanted: Wanted<'_>,
+        threads: usize,
+        progress: Progress<'_>,
+        emit: &mut (dyn FnMut(Report) + Send),
+    ) {
         for (run, numbers) in &self.backups {
-            check::check(&run.runs, numbers).into_iter().for_each(|problem| emit(Report::of([problem])));
+            check::check(&run.runs, numbers, is_wanted)
+                .into_iter()
+                .for_each(|problem| emit(Report::of([problem])));
         }
         emit(Report::of(self.top.iter().cloned()));
         let _step = Step::begin("verifying", self.total());

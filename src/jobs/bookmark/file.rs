@@ -1,4 +1,5 @@
-//! The file of a bookmark. `docs/reading.md` describes the format, which later releases have to read.
+//! The file of a bookmark. `docs/development/internals-sources.md` describes the format, which later
+//! releases have to read.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

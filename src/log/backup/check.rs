@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 
-use crate::format::names::BACKUP_MARK;
+use crate::format::names::{BACKUP_MARK, PartitionDir};
 use crate::log::LogError;
 use crate::log::backup::history::summaries::Summaries;
 use crate::log::backup::inventory::Inventory;
@@ -14,12 +14,16 @@ use crate::log::backup::store::Store;
 use crate::log::problem::{Kind, Problem};
 use crate::threads::progress::{Step, Total, count_batches};
 use crate::threads::side_by_side::Crew;
+use crate::units::TopicPartition;
 
 /// Each thread has one file in memory.
 const CREW: Crew = Crew::of(8);
 
+/// Says whether the segments of a partition are checked.
+pub(crate) type Wanted<'a> = &'a (dyn Fn(&TopicPartition) -> bool + Sync);
+
 /// Returns the missing and the changed files that these runs need.
-pub(crate) fn check(runs: &Runs, numbers: &[RunNumber]) -> Vec<Problem> {
+pub(crate) fn check(runs: &Runs, numbers: &[RunNumber], is_wanted: Wanted<'_>) -> Vec<Problem> {
     let store = &runs.store;
     let step = Step::begin("comparing checksums", Total::Offsets(numbers.len() as u64));
     let mut errors = Vec::new();
@@ -31,7 +35,7 @@ pub(crate) fn check(runs: &Runs, numbers: &[RunNumber]) -> Vec<Problem> {
     let compare = |(run, mut found): (Option<Run>, Vec<Problem>)| {
         problems.append(&mut found);
         if let Some(run) = &run {
-            let files = new_files(store, run, previous.as_ref()).unwrap_or_else(|error| {
+            let files = new_files(store, run, previous.as_ref(), is_wanted).unwrap_or_else(|error| {
                 errors.push(error);
                 BTreeSet::new()
             });
@@ -57,11 +61,18 @@ pub(crate) fn check(runs: &Runs, numbers: &[RunNumber]) -> Vec<Problem> {
 }
 
 /// Returns the files of a run that the run before it doesn't have.
-fn new_files(store: &Store, run: &Run, previous: Option<&Run>) -> Result<BTreeSet<Document>, LogError> {
-    let segments = match previous.filter(|previous| previous.number + 1 == run.number) {
+fn new_files(
+    store: &Store,
+    run: &Run,
+    previous: Option<&Run>,
+    is_wanted: Wanted<'_>,
+) -> Result<BTreeSet<Document>, LogError> {
+    let mut segments = match previous.filter(|previous| previous.number + 1 == run.number) {
         Some(_) => Inventory::added_by(store, run)?,
         None => Inventory::of_run(store, &run.contents)?,
     };
+    segments
+        .retain(|log, _| PartitionDir::parse(log.partition()).is_none_or(|name| is_wanted(&name.partition)));
     let known = previous.map(documents_of).unwrap_or_default();
     Ok(documents_of(run).difference(&known).cloned().chain(segments.files()).collect())
 }

@@ -23,7 +23,7 @@ pub(crate) enum FilterError {
     Recursive(String),
     #[error("the filter has more than {MAX_DEPTH} levels")]
     TooDeep,
-    #[error("`=` assigns a value, so each record would pass; `==` compares")]
+    #[error("`=` assigns a value, so each record would pass; `==` compares, as in '.value.status == \"paid\"'")]
     Assignment,
     #[error("the built-in functions can't be loaded")]
     Builtins,

@@ -5,13 +5,13 @@
 
 use std::io;
 
-use crate::format::batch::{Decoder, Limits};
+use crate::format::batch::{BatchError, Decoder, Limits};
 use crate::log::batches::entries::{Entries, Resume, Step};
 use crate::log::batches::scan::Tail;
 use crate::storage::files::{ReadAt, memory};
 use crate::units::Position;
 use crate::units::printable::Printable;
-use crate::view::dump::entry::{self, EntryInFile, EntryProblems, ShownParts, Tools};
+use crate::view::dump::entry::{self, EntryFault, EntryInFile, EntryProblems, ShownParts, Tools};
 use crate::view::dump::output::push_mark;
 
 /// A dump that is being made.
@@ -92,6 +92,10 @@ impl<F: ReadAt + Clone> LogDump<F> {
                 memory::check(&mut self.decoder)?;
                 match result {
                     Ok(()) => return Ok(true),
+                    // The text of a dump is stable, unlike that of the error.
+                    Err(EntryFault::Batch(BatchError::Magic { got })) => {
+                        (position, format!("magic is {got}, known are 0, 1 and 2"))
+                    }
                     Err(fault) => (position, fault.to_string()),
                 }
             }

@@ -178,7 +178,7 @@ pub(super) fn an_offline_partition_makes_a_pattern_fail(cluster: &Cluster) {
     wait_until("`topics` names the partition", || {
         let (code, table, errors) = client.bash(&format!("topicfs topics {} 'offlin?'", cluster.source()));
         assert_eq!(code, 1, "{table}{errors}");
-        table.ends_with("  offline: 1\n") && errors.contains("offline/1: it is offline")
+        table.ends_with("  offline: 1\n") && errors.contains("offline/1: the partition is offline")
     });
     wait_until("`topics` names the partition that has lost a replica", || {
         let (code, table, _) = client.bash(&format!("topicfs topics {} 'wea?'", cluster.source()));

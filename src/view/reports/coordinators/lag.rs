@@ -118,6 +118,15 @@ impl GroupLag {
         self.unfinished.as_ref().unwrap_or(&self.partitions).iter().chain(&self.only_pending)
     }
 
+    /// Keeps only the partitions that are wanted.
+    pub(crate) fn retain(&mut self, is_wanted: impl Fn(&GroupPartition) -> bool) {
+        for partitions in
+            [&mut self.partitions, &mut self.only_pending].into_iter().chain(&mut self.unfinished)
+        {
+            partitions.retain(&is_wanted);
+        }
+    }
+
     /// Returns the number of topics that the group reads or has read.
     pub fn topics(&self) -> usize {
         let mut topics: Vec<&str> = self.partitions.iter().map(|partition| &*partition.topic).collect();

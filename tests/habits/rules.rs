@@ -1,0 +1,289 @@
+//! Wrong command lines that no table knows: unknown words, operands in another order, and the flags of a neighbour.
+
+use clap::CommandFactory as _;
+use topicfs::cli::args::TopicFs;
+
+use crate::common::sample;
+use crate::common::script::bash;
+use crate::questions::{quiet, run, says};
+
+/// Overwrites four bytes in the middle of a file.
+const CORRUPT: &str = "corrupt() { printf XXXX | dd of=$1 bs=1 seek=5000 conv=notrunc status=none; }";
+
+/// Returns the lines that a message offers after `try`.
+fn offered(said: &str) -> Vec<&str> {
+    let (_, advice) = said.rsplit_once("try `").unwrap_or_default();
+    advice.split('`').step_by(2).filter(|line| line.starts_with("topicfs ")).collect()
+}
+
+#[test]
+fn operands_in_any_order_work_or_get_the_right_line() {
+    let home = sample::data();
+    quiet(&home, "cp -r data other");
+    let mut random = fastrand::Rng::with_seed(3);
+    for (command, operands) in [
+        ("cat --count", &["data", "orders/1"][..]),
+        ("head -n 2", &["data", "orders"]),
+        ("tail -2", &["data", "orders/0"]),
+        ("ls", &["data", "orders/0"]),
+        ("grep -c", &["order-4711", "data", "orders"]),
+        ("grep -c -e order-4711", &["data", "orders"]),
+        ("groups", &["data", "warehouse"]),
+        ("splits", &["data", "orders"]),
+        ("diff", &["data", "other", "orders"]),
+        ("reindex --dry-run", &["data", "orders"]),
+    ] {
+        let expected = run(&home, 0, &format!("topicfs {command} {}", operands.join(" "))).0;
+        let mut operands = operands.to_vec();
+        for _ in 0..2 * operands.len() {
+            random.shuffle(&mut operands);
+            let typed = format!("topicfs {command} {}", operands.join(" "));
+            let (_, output, said) = bash(home.path(), &typed);
+            // With the source in its place, a pattern can't be told from a topic.
+            let is_ambiguous = command == "grep -c" && operands[0] == "orders";
+            let is_right = |line: &&str| bash(home.path(), line).1 == expected;
+            assert!(
+                output == expected || is_ambiguous || offered(&said).iter().any(is_right),
+                "{typed}: {said}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_path_or_a_word_of_another_kind_gets_a_line_that_does_the_job() {
+    let home = sample::data();
+    run(
+        &home,
+        0,
+        "topicfs backup data saved orders; mkdir loose; cp data/customers-0/00000000000000000000.log loose",
+    );
+    for (typed, meant) in [
+        ("cat data/orders-0/00000000000000000000.log", "cat data orders/0"),
+        (
+            "cat --count loose/00000000000000000000.log",
+            "cat --count data/customers-0/00000000000000000000.log customers",
+        ),
+        ("tail -n 2 data/orders-1", "tail -n 2 data orders/1"),
+        ("cat data/orders/2/tail-3", "tail -n 3 data orders/2"),
+        ("cat data/orders-0/00000000000000000000.index", "dump data/orders-0/00000000000000000000.index"),
+        ("grep -rnE -c 'order-471[12]' data", "grep -c 'order-471[12]' data"),
+        ("hed data/orders/1", "head data orders/1"),
+        ("data cat orders", "cat data orders"),
+        ("backup list saved", "backup --list saved"),
+        ("groups describe data warehouse", "groups data warehouse"),
+        ("list groups data", "groups data"),
+        ("diff data saved --topics orders/0,orders/1", "diff data saved orders/0 orders/1"),
+        (
+            "head --format csv --timezone Asia/Tokyo data orders",
+            "head --format csv -o timezone=Asia/Tokyo data orders",
+        ),
+    ] {
+        let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
+        let [line] = offered(&said)[..] else { panic!("{typed}: {said}") };
+        let expected = run(&home, 0, &format!("topicfs {meant}")).0;
+        assert!(!expected.is_empty() && run(&home, 0, line).0 == expected, "{typed}: {said}");
+    }
+}
+
+#[test]
+fn a_cluster_gets_its_place_in_the_line() {
+    let home = sample::data();
+    // No line gets as far as a connection.
+    for (typed, meant) in [
+        ("cat kafka://127.0.0.1:1/orders", "cat kafka://127.0.0.1:1 orders"),
+        ("cat kafka://127.0.0.1:1/broker-2/orders/0", "cat kafka://127.0.0.1:1/broker-2 orders/0"),
+        ("cat orders 127.0.0.1:1025", "cat kafka://127.0.0.1:1025 orders"),
+        ("copy kafka://127.0.0.1:1/orders data", "copy kafka://127.0.0.1:1 orders data"),
+        ("cp kafka://127.0.0.1:1/orders ./new", "copy kafka://127.0.0.1:1 orders ./new"),
+        ("mount data kafka://127.0.0.1:1", "mount kafka://127.0.0.1:1 data"),
+        ("restore --execute --target kafka://127.0.0.1:1 data", "restore data kafka://127.0.0.1:1"),
+    ] {
+        let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
+        assert_eq!(offered(&said), [format!("topicfs {meant}")], "{said}");
+    }
+}
+
+#[test]
+fn an_unknown_word_is_looked_up_in_the_help() {
+    let home = tempfile::tempdir().unwrap();
+    for (typed, first) in [
+        ("count data orders", "topicfs cat --count "),
+        ("snapshots saved", "topicfs backup --list "),
+        ("schema data sensors", "topicfs ls data sensors/schemas"),
+        ("repair data", "topicfs recover --dry-run "),
+        ("tail --headers data orders", "topicfs tail -5 --pretty "),
+        ("grep --header a=b data", " --in headers "),
+        ("restore --until now saved @", "topicfs restore --to TIME "),
+        ("groups --delete data", "kafka-consumer-groups --delete"),
+        ("head --xyzzy data orders", "topicfs head --pretty "),
+        ("xyzzy", "topicfs topics "),
+    ] {
+        let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
+        assert!(said.lines().nth(1).is_some_and(|line| line.contains(first)), "{typed}: {said}");
+    }
+    says(&home, 2, "topicfs mount --foregrund a b", "exists: '--foreground'; see `topicfs mount --help`\n");
+    says(&home, 2, "topicfs tail -n x data y", "; see `topicfs tail --help`\n");
+    says(
+        &home,
+        2,
+        "topicfs mount",
+        "missing: <SOURCE> <MOUNTPOINT>; see `topicfs mount --help`\n  topicfs mount ",
+    );
+}
+
+#[test]
+fn no_guess_changes_data() {
+    const CHANGES: [&str; 9] = [
+        "--execute",
+        "--discard",
+        "--yes",
+        "--clear",
+        "--tombstone",
+        "--forget",
+        "--keep ",
+        "--rw",
+        "allow_delete",
+    ];
+    let home = tempfile::tempdir().unwrap();
+    let mut random = fastrand::Rng::with_seed(5);
+    let words = [
+        "delete",
+        "remove",
+        "force",
+        "commit",
+        "carry-out",
+        "confirm",
+        "write",
+        "plan",
+        "truncated",
+        "older",
+    ];
+    for command in
+        ["", "groups", "restore", "backup", "truncate", "clean", "cache", "append", "mount", "recover"]
+    {
+        for _ in 0..8 {
+            let mut word = random.choice(CHANGES).unwrap().trim_matches([' ', '-']).to_owned();
+            word.insert(random.usize(1..word.len()), random.lowercase());
+            let word = if random.bool() { &word } else { random.choice(words).unwrap() };
+            let typed = if command.is_empty() { word.to_owned() } else { format!("{command} --{word}") };
+            let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
+            let advice = said.replacen(word, "", 1);
+            let lines = Vec::from_iter(advice.lines().map(|line| line.split("   # ").next().unwrap()));
+            let is_repair = |line: &str| {
+                ["clean", "recover", "truncate", "reindex"]
+                    .iter()
+                    .any(|one| line.starts_with(&format!("  topicfs {one}")))
+            };
+            for line in lines {
+                assert!(!CHANGES.iter().any(|flag| line.contains(flag)), "{typed}: {said}");
+                assert!(!is_repair(line) || line.contains("--dry-run"), "{typed}: {said}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_short_help_fits_a_screen_and_names_each_flag() {
+    let home = tempfile::tempdir().unwrap();
+    let topicfs = TopicFs::command();
+    for command in topicfs.get_subcommands().chain([&topicfs]) {
+        let name = command.get_name().trim_start_matches("topicfs");
+        let help = quiet(&home, &format!("topicfs {name} -h"));
+        assert!(help.lines().count() < 24 && help.lines().all(|line| line.len() <= 100), "{help}");
+        let flags = command.get_arguments().filter(|flag| !flag.is_hide_set() && !flag.is_global_set());
+        let flags = flags.filter_map(|flag| Some(format!("--{}", flag.get_long()?)));
+        for word in flags.chain(command.get_subcommands().map(|command| command.get_name().to_owned())) {
+            assert!(help.split([' ', ',', '\n', '`']).any(|shown| shown == word), "{word}: {help}");
+        }
+    }
+}
+
+#[test]
+fn groups_lists_the_consumers_of_a_topic() {
+    let home = sample::data();
+    let rows = |arguments: &str, filter: &str| {
+        run(&home, 0, &format!("topicfs groups data {arguments} | awk '{filter} {{ $1 = $1; print }}'")).0
+    };
+    assert_eq!(rows("--topic 'ord*'", "/^[a-z]/"), rows("", r#"$2 == "orders""#));
+    assert_eq!(rows("--topic orders/2", "/^[a-z]/"), "warehouse orders 2 1020 1367 347 - - -\n");
+    assert_eq!(
+        run(
+            &home,
+            0,
+            "topicfs groups data --topic orders/2 --summary --json | jq -r '[.group, .lag] | @tsv'"
+        )
+        .0,
+        "warehouse\t347\n"
+    );
+    assert_eq!(
+        says(
+            &home,
+            0,
+            "topicfs groups data --topic sensors",
+            "no committed offset and no assignment for sensors"
+        ),
+        ""
+    );
+    says(&home, 0, "topicfs groups data warehouse --topic sensors", "no committed offset");
+    says(&home, 2, "topicfs groups data --topic order", "did you mean orders?");
+    says(&home, 1, "topicfs groups data orders", "--topic orders lists the groups");
+}
+
+#[test]
+fn verify_checks_only_the_named_topics() {
+    let home = sample::data();
+    run(
+        &home,
+        0,
+        &format!(
+            "{CORRUPT}; topicfs backup data saved; set +f; corrupt $(ls -S $(find saved -path '*/orders-1/*' -type f) | head -n 1)"
+        ),
+    );
+    run(&home, 0, &format!("{CORRUPT}; corrupt data/orders-1/00000000000000000000.log"));
+    for source in ["data", "saved"] {
+        says(
+            &home,
+            0,
+            &format!("topicfs verify --topic orders/0 --topic 'sens*' {source}"),
+            "3 partitions, ",
+        );
+        assert!(
+            says(&home, 1, &format!("topicfs verify --topic orders {source}"), "3 partitions, ")
+                .contains("orders-1")
+        );
+        says(&home, 2, &format!("topicfs verify --topic order {source}"), "order: ");
+    }
+    run(&home, 0, "rm -r data/sensors-1");
+    assert!(run(&home, 1, "topicfs verify --topic sensors data").0.contains("sensors-1"));
+    run(&home, 0, "topicfs verify --topic payments data");
+    let (_, said) = run(&home, 2, "topicfs verify data payments");
+    says(&home, 0, offered(&said)[0], "1 partition, ");
+    says(
+        &home,
+        2,
+        "echo log.dirs=$PWD/data > server.properties; topicfs verify --topic orders server.properties",
+        "name its data directories",
+    );
+}
+
+#[test]
+fn a_dry_run_is_accepted_where_it_is_the_default() {
+    let home = sample::data();
+    run(&home, 0, "topicfs backup data saved orders");
+    for line in ["groups data warehouse --to earliest", "backup --prune --keep 1d saved"] {
+        assert_eq!(
+            run(&home, 0, &format!("topicfs {line} --dry-run")),
+            run(&home, 0, &format!("topicfs {line}"))
+        );
+    }
+    for line in [
+        "groups data warehouse --to 0",
+        "backup --prune --keep 1d saved",
+        "restore saved kafka://127.0.0.1:1",
+    ] {
+        says(&home, 2, &format!("topicfs {line} --dry-run --execute"), "cannot be used with '--execute'");
+    }
+    says(&home, 2, "topicfs backup --dry-run data new", "--dry-run needs --prune");
+    assert!(!home.path().join("new").exists());
+}
