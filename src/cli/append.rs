@@ -1,7 +1,9 @@
-//! `topicfs append`: appends lines from standard input to a topic or a partition.
+//! `topicfs append`: appends lines from files or standard input to a topic or a partition.
 
+use std::fs::File;
 use std::io::{self, IsTerminal};
-use std::path::Path;
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,7 +31,7 @@ use crate::view::lines::writer::{LineWriter, WriteError};
 use crate::write::append::now;
 use crate::write::append::sink::Sink;
 
-/// How many bytes of standard input are appended to a partition at once. It is about the size of a batch.
+/// How many bytes of input are appended to a partition at once. It is about the size of a batch.
 const PIECE: usize = 1024 * 1024;
 /// A topic gets larger pieces, since it takes several batches in one round trip.
 const TOPIC_PIECE: usize = 8 * 1024 * 1024;
@@ -46,6 +48,13 @@ struct Target<'a> {
     format: LineFormat,
 }
 
+/// A file to read, or standard input.
+struct Input {
+    file: File,
+    /// What messages about its lines begin with. Empty if standard input is the only input.
+    label: String,
+}
+
 /// Runs `topicfs append`.
 ///
 /// # Errors
@@ -54,6 +63,14 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
     let target = Target::parse(&args.partition)?;
     let format = input_format(args, &target)?;
+    let inputs = open_inputs(&args.files)?;
+    let is_strict = args.strict || config.options.client.is_strict;
+    if let Some(warning) = table_warning(args, format) {
+        if is_strict {
+            bail!("{}. Nothing was appended", LineError::Strict { warning });
+        }
+        eprintln!("topicfs: {warning}");
+    }
     config.options.check_schemas()?;
     let summary = own::destination(&source, &config, own::lock_and_recover)?.close_after(|destination| {
         create_if_missing(destination, &target, args)?;
@@ -63,7 +80,7 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
             headers: args.headers.clone(),
             ignores_times: args.timestamp.is_some(),
             key_separator: args.key_separator.clone().unwrap_or_default().into_bytes(),
-            is_strict: args.strict,
+            is_strict,
             ..line_options(&config.options, target.topic, &configs)
         };
         let reading = LazySource::new(&source, &config);
@@ -71,7 +88,9 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
         let mut writer = writer.with_options(options).with_encoder(encoder(reading, target.topic));
         match args.tombstone {
             true => append_tombstone(&mut writer),
-            false => append_all(&mut writer, if target.partition.is_some() { PIECE } else { TOPIC_PIECE }),
+            false => {
+                append_all(&mut writer, &inputs, if target.partition.is_some() { PIECE } else { TOPIC_PIECE })
+            }
         }
     })?;
     eprintln!("{summary}");
@@ -79,20 +98,60 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn input_format(args: &AppendArgs, target: &Target<'_>) -> anyhow::Result<LineFormat> {
-    let of_flags = args
-        .input
-        .as_ref()
-        .map(|_| LineFormat::Json)
-        .or(args.key_separator.as_ref().map(|_| LineFormat::Keyed));
+    let of_name = |name| match name {
+        "json" => LineFormat::Json,
+        _ => LineFormat::from_extension(name).unwrap_or(LineFormat::Text),
+    };
+    let of_flags =
+        args.input.as_deref().map(of_name).or(args.key_separator.as_ref().map(|_| LineFormat::Keyed));
     match (of_flags, target.format) {
         _ if args.tombstone => Ok(LineFormat::Jsonl),
         (None, format) | (Some(format), LineFormat::Text) => Ok(format),
         (Some(LineFormat::Json), LineFormat::Jsonl) => Ok(LineFormat::Jsonl),
+        (Some(format), of_file) if format == of_file => Ok(format),
         _ => bail!(
-            "{}: the file has a format of its own; with -K and --input, name only the topic or the partition",
+            "{}: this append file has a format of its own; with -K and --input, name only the topic or the partition",
             args.partition
         ),
     }
+}
+
+/// Opens all inputs, so that a missing one fails before anything is written.
+fn open_inputs(paths: &[PathBuf]) -> anyhow::Result<Vec<Input>> {
+    crate::mount::sys::raise_open_files_limit();
+    let standard = |label: &str| {
+        Ok(Input { file: io::stdin().as_fd().try_clone_to_owned()?.into(), label: label.to_owned() })
+    };
+    let named = |path: &Path| {
+        let file = File::open(path)?;
+        if file.metadata()?.is_dir() {
+            return Err(io::ErrorKind::IsADirectory.into());
+        }
+        io::Result::Ok(Input { file, label: format!("{}: ", path.display()) })
+    };
+    let open = |path: &PathBuf| {
+        let input = if path == Path::new("-") { standard("standard input: ") } else { named(path) };
+        input.map_err(|error| {
+            anyhow!(
+                "can't read the input file {}: {error}. Nothing was appended. To produce a text, pipe it in: \
+                 echo TEXT | topicfs append SOURCE TOPIC",
+                path.display()
+            )
+        })
+    };
+    if paths.is_empty() { Ok(vec![standard("")?]) } else { paths.iter().map(open).collect() }
+}
+
+/// A file's name selects no format. The lines of a table don't show that they have keys, so only its name can cause a warning.
+fn table_warning(args: &AppendArgs, format: LineFormat) -> Option<String> {
+    let is_default = format == LineFormat::Text && args.input.is_none();
+    args.files.iter().filter(|_| is_default).find_map(|path| {
+        let extension = ["csv", "tsv"].into_iter().find(|name| path.extension().is_some_and(|own| own.eq_ignore_ascii_case(name)))?;
+        Some(format!(
+            "each line of {} becomes a value without a key; --input {extension} reads its columns, and --input text keeps whole lines",
+            path.display()
+        ))
+    })
 }
 
 fn encoder(reading: Arc<LazySource>, topic: &str) -> Encoder {
@@ -122,8 +181,8 @@ impl<'a> Target<'a> {
         };
         let expected = || {
             anyhow!(
-                "{text:?}: expected TOPIC/PARTITION, TOPIC or TOPIC/append, the first and the last also with .jsonl, .tsv, .csv, .nul \
-                 or .blob behind it"
+                "{text:?}: expected TOPIC/PARTITION, TOPIC or TOPIC/append.FORMAT, such as orders/0 or orders/append.jsonl; \
+                 the formats are jsonl, tsv, csv, nul and blob"
             )
         };
         let partition = |number| {
@@ -156,36 +215,36 @@ fn create_if_missing(
         && !args.create
         && let Some(advice) = super::named::rescue_advice(destination.spec, &name)
     {
-        bail!("{name}: {advice}; --create begins an empty log");
+        bail!("{name}: {advice}; --create starts an empty log");
     }
     let partitions = match (args.layout.partitions, target.partition) {
         (_, Some(partition)) if next > 0 && is_live => {
             bail!(
-                "{topic}/{partition}: the cluster has no such partition, but 0 to {}; kafka-topics --alter adds more",
+                "{topic}/{partition}: the cluster has no such partition; the topic has partitions 0 to {}; kafka-topics --alter adds more",
                 next - 1
             )
         }
         (_, Some(partition)) if next > 0 && !args.create => {
             bail!(
-                "{topic}/{partition}: there is no such partition; --create makes the next one, which is {next}"
+                "{topic}/{partition}: there is no such partition; --create adds the next one, which is {next}"
             )
         }
         _ if !args.create => bail!("{}", missing_topic(target, is_live)),
         (Some(count), Some(partition)) if partition >= count => {
-            bail!("{topic}/{partition}: the partitions would be 0 to {}", count - 1)
+            bail!("{topic}/{partition}: --partitions {count} creates only partitions 0 to {}", count - 1)
         }
         (Some(count), _) => Some(count),
         (None, Some(partition)) if partition != next => {
             let all = if next == 0 {
-                format!(", and --partitions {} makes them", partition + 1)
+                format!(", and --partitions {} creates all up to this one", partition + 1)
             } else {
                 String::new()
             };
-            bail!("{topic}: a topic's partitions have all numbers from 0: the next one is {next}{all}")
+            bail!("{topic}: partitions are numbered from 0 without gaps: the next one is {next}{all}")
         }
         (None, _) if is_live && !destination.config.options.allow_cluster_topics => {
             bail!(
-                "{topic}: say how many partitions it gets with --partitions N, or leave that to the brokers with -o allow_create"
+                "{topic}: give the partition count with --partitions N, or use the brokers' default with -o allow_create"
             )
         }
         (None, _) => (!is_live).then_some(next + 1),
@@ -207,11 +266,11 @@ fn missing_topic(&Target { topic, partition, .. }: &Target<'_>, is_live: bool) -
         Some(partition) => format!("{topic}/{partition}: there is no such partition, and no such topic"),
         None => format!("{topic}: there is no such topic"),
     };
-    let hidden = if is_live { ", or you may not see it" } else { "" };
+    let hidden = if is_live { ", or you lack the ACL to describe it" } else { "" };
     let advice = match topic.rsplit_once('.').filter(|(_, end)| LineFormat::from_extension(end).is_some()) {
         Some((name, extension)) => format!("did you mean {name}/append.{extension}?"),
-        None if is_live => "--create --partitions N makes it".to_owned(),
-        None => "--create makes it with one partition, and --create --partitions N with more".to_owned(),
+        None if is_live => "create it with --create --partitions N".to_owned(),
+        None => "create it with --create (one partition) or --create --partitions N".to_owned(),
     };
     format!("{missing}{hidden}; {advice}")
 }
@@ -254,32 +313,25 @@ fn append_tombstone(writer: &mut LineWriter) -> anyhow::Result<String> {
     Ok("appended 1 tombstone".to_owned())
 }
 
-/// Appends all lines of standard input. Returns a summary for the user.
-fn append_all(writer: &mut LineWriter, piece_len: usize) -> anyhow::Result<String> {
-    let len = std::fs::metadata("/dev/stdin").map_or(0, |meta| if meta.is_file() { meta.len() } else { 0 });
-    let step = Step::begin("appending", Total::Bytes(len));
+/// Appends all lines of the inputs. Returns a summary for the user.
+fn append_all(writer: &mut LineWriter, inputs: &[Input], piece_len: usize) -> anyhow::Result<String> {
+    let len =
+        |input: &Input| input.file.metadata().ok().filter(std::fs::Metadata::is_file).map(|meta| meta.len());
+    let step =
+        Step::begin("appending", Total::Bytes(inputs.iter().map(len).sum::<Option<u64>>().unwrap_or(0)));
     let begun = Instant::now();
-    if io::stdin().is_terminal() {
-        eprintln!("topicfs: lines from the terminal; ^D ends them");
-        progress::end_all();
-    }
-    let (mut piece, mut bytes, mut has_more) = (vec![0; piece_len], 0_u64, true);
-    while has_more {
-        let (len, read) = collect(&mut piece);
-        let mut rest = piece.get(..len).unwrap_or_default();
-        while !rest.is_empty() {
-            let written = writer.write(rest, now());
-            rest = rest.split_at(written.bytes).1;
-            warn(writer);
-            written.refused.map_or(Ok(()), |error| Err(refused(writer, &error)))?;
+    let (mut piece, mut bytes) = (vec![0; piece_len], 0_u64);
+    for Input { file, label } in inputs {
+        if file.is_terminal() {
+            eprintln!("topicfs: reading lines from the terminal; press Ctrl-D to finish");
+            progress::end_all();
         }
-        has_more = read.map_err(|error| stopped(writer, &format!("standard input: {error}")))?;
-        bytes += len as u64;
-        writer.sink().begin_sync();
-        step.advance_to(bytes);
+        let advance = |len| {
+            bytes += len as u64;
+            step.advance_to(bytes);
+        };
+        append_file(writer, file, &mut piece, advance).map_err(|error| anyhow!("{label}{error}"))?;
     }
-    writer.end_record(now()).map_err(|error| refused(writer, &error))?;
-    warn(writer);
     writer.sink().flush()?;
     let (records, seconds) = (writer.records(), begun.elapsed().as_secs_f64());
     let end = writer.sink().end().map_or_else(String::new, |end| format!(", the next offset is {end}"));
@@ -291,18 +343,45 @@ fn append_all(writer: &mut LineWriter, piece_len: usize) -> anyhow::Result<Strin
     ))
 }
 
-/// Reads standard input into `piece`. Returns the number of bytes, and whether more may follow.
-fn collect(piece: &mut [u8]) -> (usize, io::Result<bool>) {
-    let (input, mut len, mut begun) = (io::stdin(), 0, None);
+/// Appends the lines of one file. `advance` gets the length of each piece.
+fn append_file(
+    writer: &mut LineWriter,
+    file: &File,
+    piece: &mut [u8],
+    mut advance: impl FnMut(usize),
+) -> anyhow::Result<()> {
+    writer.begin_file();
+    let mut has_more = true;
+    while has_more {
+        let (len, read) = collect(file, piece);
+        let mut rest = piece.get(..len).unwrap_or_default();
+        while !rest.is_empty() {
+            let written = writer.write(rest, now());
+            rest = rest.split_at(written.bytes).1;
+            warn(writer);
+            written.refused.map_or(Ok(()), |error| Err(refused(writer, &error)))?;
+        }
+        has_more = read.map_err(|error| stopped(writer, &format!("can't read the input: {error}")))?;
+        writer.sink().begin_sync();
+        advance(len);
+    }
+    writer.end_record(now()).map_err(|error| refused(writer, &error))?;
+    warn(writer);
+    Ok(())
+}
+
+/// Reads input into `piece`. Returns the number of bytes, and whether more may follow.
+fn collect(input: &File, piece: &mut [u8]) -> (usize, io::Result<bool>) {
+    let (mut len, mut begun) = (0, None);
     loop {
-        match rustix::io::read(&input, piece.split_at_mut(len).1) {
+        match rustix::io::read(input, piece.split_at_mut(len).1) {
             Ok(0) => return (len, Ok(false)),
             Ok(read) => len += read,
             Err(rustix::io::Errno::INTR) => continue,
             Err(error) => return (len, Err(error.into())),
         }
         let is_due = len == piece.len() || begun.get_or_insert_with(Instant::now).elapsed() >= MAX_COLLECTING;
-        if is_due || poll(&mut [PollFd::new(&input, PollFlags::IN)], Some(&LINGER)) != Ok(1) {
+        if is_due || poll(&mut [PollFd::new(input, PollFlags::IN)], Some(&LINGER)) != Ok(1) {
             return (len, Ok(true));
         }
     }

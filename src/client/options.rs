@@ -24,6 +24,8 @@ pub struct ClientOptions {
     pub(crate) download_limit: Option<u64>,
     /// The partitioner that the user says all producers have used. It holds for every kind of source.
     pub(crate) key_partitioner: Option<KeyHash>,
+    /// Whether appended input that would cause a warning is refused. It holds for data directories too.
+    pub(crate) is_strict: bool,
 }
 
 impl ClientOptions {

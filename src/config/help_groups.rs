@@ -93,6 +93,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
             "allow_create",
             "omit_config",
             "append_to_open_transactions",
+            "strict",
             "partitioner",
             "partitions",
             "compression.type",

@@ -297,6 +297,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
     key("append", "the same as --rw, for fstab", of_mount!(Flag, mount.append)),
     key("allow_delete", "`rmdir` deletes topics", of_mount!(Flag, options.allow_delete)),
     key(
+        "strict",
+        "refuse appended input that would cause a warning",
+        of_mount!(Flag, options.client.is_strict),
+    ),
+    key(
         "allow_cluster_topics",
         "`mkdir` and `rmdir` also work in a data directory of a cluster",
         of_mount!(Flag, options.allow_cluster_topics),

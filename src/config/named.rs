@@ -82,7 +82,8 @@ impl Definitions {
         };
         let Some(source) = self.sources.get(name) else {
             let near = suggestion(name, self.sources.keys().map(String::as_str));
-            let message = format!("there is no such file, and no such name under `sources:` in {path}{near}");
+            let message =
+                format!("there is no such file, and no source of this name under `sources:` in {path}{near}");
             return Err(ConfigError::Name { name: name.escape_debug().to_string(), message });
         };
         yaml::read_source(config, &self.path, &self.text, name)?;

@@ -19,6 +19,14 @@ pub(crate) enum Concern {
     Unlike,
     /// No record shows how the topic's producers name a schema.
     Framing,
+    /// Text has U+FFFD, which an export may have put in place of other bytes.
+    Replaced,
+    /// A line says that its record has no timestamp.
+    Undated,
+    /// The key separator is inside of the JSON that a line begins with.
+    CutKey,
+    /// Some objects in a field stand for bytes, and others for themselves.
+    MixedObjects,
     /// A dead letter comes from another topic.
     OtherOrigin,
     /// A dead letter has no value.
@@ -32,7 +40,7 @@ pub(crate) enum Concern {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Warnings {
     /// Two bits for each concern.
-    given: Cell<u32>,
+    given: Cell<u64>,
     new: RefCell<Vec<String>>,
 }
 
@@ -42,6 +50,11 @@ impl Warnings {
             self.given.set(self.given.get() | bit(part, concern));
             self.new.borrow_mut().push(text());
         }
+    }
+
+    /// Prevents a warning that the input has shown to be needless.
+    pub(crate) fn dismiss(&self, part: Part, concern: Concern) {
+        self.given.set(self.given.get() | bit(part, concern));
     }
 
     pub(crate) fn has(&self, part: Part, concern: Concern) -> bool {
@@ -54,6 +67,6 @@ impl Warnings {
     }
 }
 
-const fn bit(part: Part, concern: Concern) -> u32 {
-    1 << (2 * concern as u32 + part as u32)
+const fn bit(part: Part, concern: Concern) -> u64 {
+    1 << (2 * concern as u64 + part as u64)
 }

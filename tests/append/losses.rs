@@ -12,8 +12,8 @@ use crate::common::process::Run;
 /// A program that writes, whether it fails, and the cause that `topicfs umount` names. Only the value `one` is stored.
 const LOSING_WRITERS: &[(&str, bool, &str)] = &[
     // The last line has no newline. No continuation could make it valid.
-    (r#"{ printf '{"value":"one"}\n{"vlaue":2}' | cat; } >> append.jsonl"#, true, "`vlaue` is no member"),
-    (r"{ printf 'k\tone\nk\tC:\\Users' | cat; } >> append.tsv", true, "begins with no escape"),
+    (r#"{ printf '{"value":"one"}\n{"vlaue":2}' | cat; } >> append.jsonl"#, true, "unknown field `vlaue`"),
+    (r"{ printf 'k\tone\nk\tC:\\Users' | cat; } >> append.tsv", true, "begins with an unknown escape"),
     // It could be continued, but the only writer closes its only descriptor.
     (r#"printf '{"value":"one"}\n{"value":"tw' | cat >> append.jsonl"#, true, "EOF while parsing"),
     (r"printf 'k\tone\ntwo' | dd of=append.tsv status=none", true, "found 1"),
@@ -184,7 +184,7 @@ fn the_command_says_where_its_input_failed() {
     let data = tempfile::tempdir().unwrap();
     assert_appended(data.path(), &["--create"], "");
     for (script, said) in [
-        (r#""$0" append "$1" t/0 < "$1""#, "line 1: standard input: Is a directory"),
+        (r#""$0" append "$1" t/0 < "$1""#, "line 1: can't read the input: Is a directory"),
         (r#"printf 'a\0b\0%2000s' c | "$0" append -o max.message.bytes=1000 "$1" t/0.nul"#, "line 3: "),
         (r#"printf 'k\tc\nd' | "$0" append "$1" t/0.tsv"#, "line 2: "),
     ] {

@@ -8,6 +8,7 @@ mod inputs;
 mod kill;
 mod lock;
 mod losses;
+mod meanings;
 mod mount;
 mod topics;
 mod without_mount;

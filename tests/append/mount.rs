@@ -150,8 +150,8 @@ fn lines_before_a_refused_one_are_appended() {
     assert_eq!(errno(file.write(b"one column\n")), Some(libc::EINVAL));
     assert_eq!(own.log(), "1\n2\n4\n5\n");
     let problems = fs::read_to_string(own.mount.path(".topicfs/problems")).unwrap();
-    assert!(problems.contains("`valeu` is no member of a record"), "{problems}");
-    assert!(problems.contains("max.message.bytes = 1000"), "{problems}");
+    assert!(problems.contains("unknown field `valeu`"), "{problems}");
+    assert!(problems.contains("max.message.bytes is 1000"), "{problems}");
     assert!(own.mount.log().contains("not appended"), "{}", own.mount.log());
 }
 
@@ -483,7 +483,7 @@ fn lines_are_appended_without_a_mount() {
     };
     let said = |output: &Output| String::from_utf8_lossy(&output.stderr).into_owned();
     let missing = append(&["notes/0"], b"x\n");
-    assert_eq!((missing.status.code(), said(&missing).contains("--create makes it")), (Some(2), true));
+    assert_eq!((missing.status.code(), said(&missing).contains("create it with --create")), (Some(2), true));
     let first = append(&["notes/0", "--create"], b"one\ntwo\nthree");
     assert!(first.status.success() && said(&first).contains("appended 3 records"), "{}", said(&first));
     let refused = append(&["notes/0.jsonl"], b"{\"value\":\"four\"}\n{\"x\":1}\n");

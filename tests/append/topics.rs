@@ -71,12 +71,12 @@ fn a_doubt_about_a_partition_refuses_the_lines_and_names_the_option() {
         &scripts,
         r#"echo '{"partition":12}' | topicfs append -o partitioner=keep d t/append.jsonl"#,
         2,
-        "t/12, which is not here",
+        "t/12, which is not in this directory",
     );
 
     let scripts = with_partitions(12);
     scripts.succeed("seq 50 | sed 's/$/\tv/' | topicfs append d t/3.tsv");
-    assert_says(&scripts, "echo v | topicfs append --key a d t", 2, "not where a usual producer");
+    assert_says(&scripts, "echo v | topicfs append --key a d t", 2, "match no known partitioner");
     scripts
         .succeed("echo v | topicfs append d t; echo v | topicfs append -o partitioner=murmur2 --key a d t");
 }
@@ -97,7 +97,7 @@ fn a_directory_that_may_lack_partitions_takes_no_key() {
         &scripts,
         "echo v | topicfs append -o partitions=12,partitioner=fnv1a --key abc d t",
         2,
-        "t/11, which is not here",
+        "t/11, which is not in this directory",
     );
 }
 
@@ -127,7 +127,7 @@ fn flags_change_the_records_and_likely_mistakes_get_a_warning() {
     assert_says(&scripts, "printf 'a\\tv\\n' | topicfs append --key b d t/append.tsv", 2, "a key of its own");
     assert_says(&scripts, "topicfs append d t.jsonl", 2, "did you mean t/append.jsonl?");
     assert_says(&scripts, "topicfs append d new/3", 2, "--create --partitions N");
-    assert_says(&scripts, "topicfs append --create d new/3", 2, "--partitions 4 makes them");
+    assert_says(&scripts, "topicfs append --create d new/3", 2, "--partitions 4 creates all up to this one");
     assert_says(&scripts, "topicfs append --create --partitions 2 d t", 2, "exists with 1 partition");
 }
 

@@ -344,7 +344,7 @@ fn a_live_cluster_refuses_what_a_directory_refuses() {
     open.write_all(b"fits too\n").unwrap();
     drop(open);
     let problems = fs::read_to_string(mount.path(".topicfs/problems")).unwrap();
-    for part in ["max.message.bytes = 1000", "no key", "INVALID_TIMESTAMP", &boot, "Produce of small-0"] {
+    for part in ["max.message.bytes is 1000", "no key", "INVALID_TIMESTAMP", &boot, "Produce of small-0"] {
         assert!(problems.contains(part), "{part}: {problems}");
     }
 

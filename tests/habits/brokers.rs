@@ -65,6 +65,13 @@ fn check_kcat(kafka: &mut Kafka, boot: &str, home: &TempDir) {
         got exported | topicfs append --strict kafka://{boot} imported/append.jsonl; cmp <(got exported) <(got imported)"#
         ),
     );
+    let script = format!(
+        r#"now=$(date +%s); time=$(date -d @$now +%FT%T.500%:z)
+        echo '{{"key":[1.50],"value":{{"z":1e400,"a":0}},"headers":{{"b":"1","a":"2"}},"timestamp":"'$time'"}}' > usual.json
+        topicfs append --strict --input jsonl kafka://{boot} imported usual.json
+        kcat -qeC -b {boot} -t imported -o -1 -f '%k %s %h %T' | sed "s/ $now/ NOW/""#
+    );
+    assert_eq!(run(home, 0, &script).0, r#"[1.50] {"z":1e400,"a":0} b=1,a=2 NOW500"#);
     // The last record has no key.
     kafka.run(&["configure", boot, "exported", "cleanup.policy=compact"]);
     wait_until("the topic is compacted", || {

@@ -115,6 +115,7 @@ fn an_unknown_word_is_looked_up_in_the_help() {
         ("tail --headers data orders", "topicfs tail -5 --pretty "),
         ("grep --header a=b data", " --in headers "),
         ("restore --until now saved @", "topicfs restore --to TIME "),
+        ("append --key-field id data orders", "jq -c '{key: .id, value: .}'"),
         ("groups --delete data", "kafka-consumer-groups --delete"),
         ("head --xyzzy data orders", "topicfs head --pretty "),
         ("xyzzy", "topicfs topics "),

@@ -129,7 +129,8 @@ pub const OUTCOMES: &[Outcome] = &[
 
     // Write, copy and back up
     example("append --key order-1", "has_key $cluster orders order-1 shipped"),
-    example("< notes.txt", "topicfs topics $cluster notes | grep -q '^notes  *6  *3 '").after("seq 3 > notes.txt"),
+    example("orders events.json", "has_key $cluster orders order-4 tea").after(r#"echo '{"key":"order-4","value":{"item":"tea"}}' > events.json"#),
+    example("notes notes.txt", "topicfs topics $cluster notes | grep -q '^notes  *6  *3 '").after("seq 3 > notes.txt"),
     example("< values.txt", "last_of data orders/0 '^3$'").after("seq 3 > values.txt"),
     example("append -K", "has_key data orders order-2 paid").after("echo order-2:paid > keys-and-values.txt"),
     example("append --input json", "topicfs grep -q indented data orders").after(r#"printf '{\n  "indented": true\n}\n' > indented.json"#),

@@ -112,7 +112,13 @@ fn clean_does_what_its_dry_run_says() {
         (WITHOUT_KEYS, COMPACT, 1, "clean: nothing: d/t-1: the record at offset 50 has no key", 200),
         (&spoil(FIRST), COMPACT, 1, "clean: nothing: d/t-0", 150),
         (&spoil(LAST), DELETE, 1, "clean: nothing: d/t-0", 150),
-        ("mv d/t-0/*100.log .; ln -s ../../00000000000000000100.log d/t-0", DELETE, 1, "is no file", 150),
+        (
+            "mv d/t-0/*100.log .; ln -s ../../00000000000000000100.log d/t-0",
+            DELETE,
+            1,
+            "is not a regular file",
+            150,
+        ),
     ] {
         let (dry, _) = both(&scripts, change, command, status);
         assert!(dry.contains(predicted), "{change}; {command}: {dry}");

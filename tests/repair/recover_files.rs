@@ -178,7 +178,7 @@ fn an_unrecoverable_partition_keeps_the_directory_unclean() {
     let output = command.output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("00000000000000000040.log: is no file"), "{text}");
+    assert!(text.contains("00000000000000000040.log: is not a regular file"), "{text}");
     assert!(!data.join(".kafka_cleanshutdown").exists());
 }
 

@@ -162,7 +162,7 @@ fn an_export_comes_back_with_its_bytes_or_with_a_warning() {
         let case = format!("seed {seed}, {format}, {options}: {code} {said}");
         let (before, after) = (data.stored("t-0"), data.stored("t-1"));
         if code != 0 {
-            assert!(format == "csv" && said.contains("doesn't have the stored bytes"), "{case}");
+            assert!(format == "csv" && said.contains("doesn't contain the original bytes"), "{case}");
             continue;
         }
         assert_eq!(before.len(), after.len(), "{case}");

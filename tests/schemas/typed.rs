@@ -71,7 +71,12 @@ fn input_without_its_type_is_stored_with_one_warning() {
         ("-o value=protobuf-raw data t", "{}", "-=7b7d", "can't be encoded"),
         ("-o value_schema=1 data t", "x", "-=78", "not as value_schema=1: it is not JSON"),
         ("-o value_schema=1 data t", "{}", "-=7b7d", ".id: it is missing"),
-        ("-o key=json data t/0.jsonl", r#"{"key_json":1}"#, "31=-", "another key in another partition"),
+        (
+            "-o key=json data t/0.jsonl",
+            r#"{"key_json":1}"#,
+            "31=-",
+            "a key may change and go to another partition",
+        ),
     ] {
         let (stored, said) = appended(&with_records([]), arguments, &format!("{line}\n{line}\n"));
         assert!(
@@ -216,9 +221,9 @@ fn a_replay_warns_of_dead_letters_that_it_should_leave_out() {
     for (line, warning) in [
         (
             r#""value":"a","headers":[["kafka_dlt-original-topic","payments"]]"#,
-            "the header kafka_dlt-original-topic names `payments`",
+            "the header kafka_dlt-original-topic is `payments`",
         ),
-        (r#""value":"a","headers":[["__connect.errors.topic","payments"]]"#, "names `payments`"),
+        (r#""value":"a","headers":[["__connect.errors.topic","payments"]]"#, "is `payments`"),
         (r#""key":"k","headers":[["__connect.errors.topic","t"]]"#, "has only headers"),
         (
             r#""value":"a","headers":[["kafka_dlt-original-topic","t"],["kafka_dlt-original-topic","t-retry"]]"#,

@@ -57,7 +57,7 @@ fn in_a_directory_too_a_record_counts_after_compression() {
         );
         scripts.succeed(&format!("{append} < lines"));
         let (code, said) = scripts.run(&format!("{append} < noise"));
-        assert!(code != 0 && said.contains("max.message.bytes = 2000"), "{said}");
+        assert!(code != 0 && said.contains("max.message.bytes is 2000"), "{said}");
         scripts.succeed(&format!("topicfs cat d {topic} | cmp - lines"));
     }
 }

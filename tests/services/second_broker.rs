@@ -80,7 +80,7 @@ fn a_refused_setting_or_codec_is_named_with_an_option_that_works() {
         let mut command = format!("topicfs {command}");
         for (cause, option) in [
             ("refuses retention.bytes=9999999", " -o omit_config=retention.bytes"),
-            ("codec zstd", " -o compression.type=uncompressed"),
+            ("compressed with zstd", " -o compression.type=uncompressed"),
         ] {
             let (code, said) = scripts.run(&command);
             assert!(code != 0 && said.contains(cause) && said.contains(option), "{command}: {said}");

@@ -184,7 +184,8 @@ Examples:
 pub(super) const APPEND_EXAMPLES: &str = "\
 Examples:
   echo shipped | topicfs append --key order-1 kafka://localhost:9092 orders
-  topicfs append --create --partitions 6 kafka://localhost:9092 notes < notes.txt
+  topicfs append --create --partitions 6 kafka://localhost:9092 notes notes.txt
+  topicfs append --input jsonl kafka://localhost:9092 orders events.json   # with keys and headers
   topicfs append data orders/0 < values.txt   # to one partition
   topicfs append -K : -o partitions=3 data orders < keys-and-values.txt
   topicfs append --input json --strict data orders < indented.json
@@ -194,8 +195,8 @@ Examples:
   topicfs cat @prod orders-dlt/log.jsonl | topicfs append @prod orders/append.jsonl
 
 A key goes to the partition that Java's producer would choose, unless you set -o partitioner. A broker's data \
-directory may hold only some partitions of a topic, so keys need -o partitions=N there. TOPIC/append.nul takes \
-values that end with a NUL byte, and TOPIC/append.blob takes the whole input as one value.
+directory may hold only some partitions of a topic, so keys need -o partitions=N there. To take each key from a field, pipe the lines through \
+`jq -c '{key: .id, value: .}'`, and add --input jsonl.
 
 If the exit status is 0, all records are on disk, or the cluster has acknowledged them.";
 

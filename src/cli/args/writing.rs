@@ -1,5 +1,7 @@
 //! The arguments of the commands that write records.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 use super::choice::ChoiceArgs;
@@ -17,6 +19,9 @@ pub struct AppendArgs {
     /// With TOPIC, each line is a value. TOPIC/append.jsonl, .tsv and .csv take lines with keys. TOPIC/0 and TOPIC/0.jsonl write to one partition
     #[arg(value_name = "TOPIC[/FILE]")]
     pub partition: String,
+    /// The files to read, in this order. Without any, or for -, standard input is read
+    #[arg(value_name = "INPUT", conflicts_with = "tombstone")]
+    pub(crate) files: Vec<PathBuf>,
     /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -32,10 +37,10 @@ pub struct AppendArgs {
     /// Each line begins with its key, which ends at this separator, such as : or '\t'. Lines have no escapes
     #[arg(long, short = 'K', value_name = "SEPARATOR", conflicts_with_all = ["key", "input", "tombstone"], allow_hyphen_values = true, value_parser = separator)]
     pub(crate) key_separator: Option<String>,
-    /// Each JSON document is a value, whether it is indented or not
-    #[arg(long, value_name = "json", value_parser = ["json"], hide_possible_values = true, conflicts_with = "tombstone")]
+    /// The input format. text: each line is a value. json: each JSON document is a value, even if it is indented. jsonl, tsv, csv: records with keys. nul: values that end with a NUL byte. blob: each file is one value
+    #[arg(long, value_name = "FORMAT", value_parser = ["text", "json", "jsonl", "tsv", "csv", "nul", "blob"], hide_possible_values = true, conflicts_with = "tombstone")]
     pub(crate) input: Option<String>,
-    /// Stop before the first line that would get a warning
+    /// Stop before the first line that would cause a warning, as the option `strict` does
     #[arg(long)]
     pub(crate) strict: bool,
     /// Delete the key: append one tombstone, which has a null value, and read no input
@@ -108,5 +113,7 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
 fn separator(text: &str) -> Result<String, &'static str> {
     let separator = text.replace(r"\t", "\t");
     let is_valid = !separator.is_empty() && !separator.contains(['\n', '\\']);
-    is_valid.then_some(separator).ok_or(r"expected a text within a line, with no other escape than \t")
+    is_valid
+        .then_some(separator)
+        .ok_or(r"expected one or more characters, without a newline; the only escape is \t")
 }

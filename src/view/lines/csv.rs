@@ -16,7 +16,7 @@ use crate::view::formats::csv::is_formula;
 use crate::view::formats::encoding::{Encoding, Encodings};
 use crate::view::lines::error::{LineError, quote};
 use crate::view::lines::input::bare;
-use crate::view::lines::record::{LineRecord, some_time};
+use crate::view::lines::record::LineRecord;
 
 const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
 const COLUMNS: [&str; 6] = ["topic", "partition", "offset", "timestamp", "key", "value"];
@@ -77,7 +77,7 @@ impl Default for CsvOptions {
 pub(super) fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
     let mut table = Table::default();
     table.read(OWN_HEADER)?;
-    table.read(line)?.ok_or_else(|| refused("the row is no record"))
+    table.read(line)?.ok_or_else(|| refused("the row is not a record"))
 }
 
 impl Table {
@@ -123,6 +123,11 @@ impl Table {
         }
     }
 
+    /// Forgets the header, since the next file has its own.
+    pub(super) fn restart(&mut self) {
+        *self = Self { options: self.options.clone(), is_compacted: self.is_compacted, ..Self::default() };
+    }
+
     /// Checks that the input may end here.
     pub(super) fn check_end(&self) -> Result<(), LineError> {
         if self.header.is_none() && self.title_rows > 0 { Err(no_header()) } else { Ok(()) }
@@ -135,7 +140,9 @@ impl Table {
             return Ok(());
         }
         if memchr::memchr(b'\r', row).is_some_and(|at| row.get(at + 1) != Some(&b'\n')) {
-            return Err(refused("rows end with a carriage return alone; `tr '\\r' '\\n'` makes them lines"));
+            return Err(refused(
+                "rows end with a carriage return alone; convert the input with `tr '\\r' '\\n'`",
+            ));
         }
         let mut has_data = self.has_data_above;
         for (separator, has_data) in SEPARATORS.into_iter().zip(&mut has_data) {
@@ -171,7 +178,7 @@ impl Table {
         cells: [Cell<'a>; COLUMNS.len()],
         is_export: bool,
     ) -> Result<LineRecord<'a>, LineError> {
-        let [topic, partition, _, timestamp, key, value] = cells;
+        let [topic, partition, offset, timestamp, key, value] = cells;
         if value.is_none() && self.is_compacted && !is_export {
             return Err(refused(
                 "the value is empty, and a null value would delete the key from this compacted topic; write \"\" for an empty text, \
@@ -182,8 +189,9 @@ impl Table {
         let text = |encoding, cell: Cell<'a>| {
             cell.map(|text| if is_export { self.unprotected(encoding, text) } else { text })
         };
+        let timestamp = timestamp.map(|text| self.time(&text)).transpose()?.flatten();
         Ok(LineRecord {
-            timestamp: timestamp.map(|text| self.time(&text)).transpose()?.flatten(),
+            timestamp: timestamp.or(offset.filter(|_| is_export).map(|_| Timestamp::NONE)),
             key: text(of_key, key),
             value: text(of_value, value),
             headers: Vec::new(),
@@ -204,19 +212,20 @@ impl Table {
     fn time(&self, cell: &[u8]) -> Result<Option<Timestamp>, LineError> {
         let text = std::str::from_utf8(cell).unwrap_or("?").trim();
         let wrong = |cause: &str| refused(format!("timestamp: `{}` {cause}", quote(cell)));
-        if let Ok(ms) = if text.is_empty() { Ok(-1) } else { text.parse() } {
-            return Ok(some_time(ms));
+        if text.is_empty() || text.parse::<i64>().is_ok() {
+            return Ok(text.parse().ok().map(Timestamp));
         }
         if let Ok(time) = text.parse::<jiff::Timestamp>() {
-            return Ok(some_time(time.as_millisecond()));
+            return Ok(Some(Timestamp(time.as_millisecond())));
         }
-        let local = text
-            .parse::<DateTime>()
-            .map_err(|_| wrong("is neither like 2026-11-28 23:37:24.158 nor milliseconds"))?;
+        let local = text.parse::<DateTime>().map_err(|_| {
+            wrong("is neither a time like 2026-11-28 23:37:24.158 nor milliseconds since 1970")
+        })?;
         let time = self.options.timezone.to_ambiguous_timestamp(local).unambiguous();
-        let time = time
-            .map_err(|_| wrong("exists twice or never in this time zone; add its offset, such as +01:00"))?;
-        Ok(some_time(time.as_millisecond()))
+        let time = time.map_err(|_| {
+            wrong("occurs twice or never in this time zone; add its UTC offset, such as +01:00")
+        })?;
+        Ok(Some(Timestamp(time.as_millisecond())))
     }
 }
 
@@ -264,15 +273,20 @@ fn columns(names: &[&[u8]]) -> Result<Vec<Option<usize>>, LineError> {
     for name in names {
         let column = COLUMNS.iter().position(|column| name.eq_ignore_ascii_case(column.as_bytes()));
         match column {
+            None if name.eq_ignore_ascii_case(b"headers") => {
+                return Err(refused(
+                    "CSV input can't have record headers; remove that column, or export the records as JSON and use append.jsonl",
+                ));
+            }
             None if !name.is_empty() => {
                 return Err(refused(format!(
-                    "`{}` is no column of a record: there are {}",
+                    "unknown column `{}`; expected {}",
                     quote(name),
                     COLUMNS.join(", ")
                 )));
             }
             Some(_) if columns.contains(&column) => {
-                return Err(refused(format!("`{}` is there twice", quote(name))));
+                return Err(refused(format!("the column `{}` occurs twice", quote(name))));
             }
             _ => columns.push(column),
         }
@@ -364,8 +378,8 @@ mod tests {
         for (text, cause) in [
             ("a,b|c,d", "no header"),
             ("a,b|key,value|c,d", "may be a record"),
-            ("key,value,colour", "`colour` is no column"),
-            ("key,value,Key", "`Key` is there twice"),
+            ("key,value,colour", "unknown column `colour`"),
+            ("key,value,Key", "`Key` occurs twice"),
             ("key,value|a,b,c", "cell 3 has no name"),
             ("key,value|a;b", "this row has 1"),
             ("key,value|a,\"b\"c", "cell 2: a quote"),
@@ -375,7 +389,7 @@ mod tests {
             ("key,value\ra,\"b\nc\"\r", "carriage return alone"),
             ("key,value|key,value", "repeats the header"),
             ("key,value\ra,b\r", "carriage return alone"),
-            ("timestamp,key,value|28.11.2026 23:37,a,b", "neither like"),
+            ("timestamp,key,value|28.11.2026 23:37,a,b", "neither a time like"),
         ] {
             assert!(read(text).is_err_and(|error| error.contains(cause)), "{text}: {:?}", read(text));
         }

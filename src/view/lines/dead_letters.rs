@@ -18,7 +18,7 @@ pub(super) fn check(record: &LineRecord<'_>, topic: &str, warnings: &Warnings) {
         warnings.add(Part::Value, Concern::OtherOrigin, || {
             let origin = quote(origin.as_deref().unwrap_or_default());
             format!(
-                "dead letters of another topic are appended to {topic}: the header {} names `{origin}`",
+                "dead letters of another topic are appended to {topic}: the header {} is `{origin}`",
                 quote(name)
             )
         });

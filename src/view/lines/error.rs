@@ -15,11 +15,11 @@ pub use RecordPart as Place;
 #[non_exhaustive]
 pub enum LineError {
     /// The line is longer than a record may be.
-    #[error("the record has {len} bytes or more, and may have {most}")]
+    #[error("record too large: max.message.bytes is {most}, and the input alone has at least {len} bytes")]
     TooLong {
         /// The number of bytes written so far.
         len: usize,
-        /// The largest possible length in bytes.
+        /// The limit in bytes.
         most: usize,
     },
     /// A line of `.tsv` has a wrong number of columns.
@@ -34,17 +34,17 @@ pub enum LineError {
         separator: Option<char>,
     },
     /// The first line is UTF-16. Some programs save "Unicode" text like this.
-    #[error("the text is UTF-16; `iconv -f UTF-16 -t UTF-8` makes it readable")]
+    #[error("the input is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`")]
     Utf16,
     /// A column of `.tsv` ends with a single backslash.
-    #[error("{column}: a backslash at its end begins nothing; `\\\\` is a backslash")]
+    #[error("{column}: a backslash at its end is not a valid escape; write a backslash as `\\\\`")]
     CutEscape {
         /// The column.
         column: Column,
     },
     /// A column of `.tsv` has a backslash that begins no escape.
     #[error(
-        "{column}: `{got}` begins with no escape; `\\\\` is a backslash, and `sed 's/\\\\/&&/g'` doubles those of plain text"
+        "{column}: `{got}` begins with an unknown escape; write a backslash as `\\\\`, or double them all with `sed 's/\\\\/&&/g'`"
     )]
     UnknownEscape {
         /// The column.
@@ -53,7 +53,7 @@ pub enum LineError {
         got: String,
     },
     /// The offset or the timestamp in `.tsv` is not a number.
-    #[error("{column}: `{got}` is no whole number, and not `\\N`")]
+    #[error("{column}: `{got}` is neither an integer nor `\\N`")]
     Number {
         /// The column.
         column: Column,
@@ -61,13 +61,13 @@ pub enum LineError {
         got: String,
     },
     /// A line of `.jsonl` is not UTF-8.
-    #[error("byte {at} is not UTF-8; other bytes are {{\"base64\":\"..\"}}")]
+    #[error("byte {at} is not UTF-8; write binary data as {{\"base64\":\"..\"}}")]
     NotUtf8 {
         /// The index of the first invalid byte, from 1.
         at: usize,
     },
     /// A line of `.jsonl` doesn't begin like a JSON object.
-    #[error("expected a JSON object, found `{got}`{}", if got.starts_with('[') { "; `jq -c '.[]'` makes lines of an array" } else { "" })]
+    #[error("expected a JSON object, found `{got}`{}", if got.starts_with('[') { "; `jq -c '.[]'` converts an array to lines" } else { "" })]
     NotAnObject {
         /// The beginning of the line.
         got: String,
@@ -81,19 +81,19 @@ pub enum LineError {
         cause: String,
     },
     /// The JSON object has a member that records don't have.
-    #[error("`{name}` is no member of a record: there are {}", NAMES.join(", "))]
+    #[error("unknown field `{name}`; expected {}", NAMES.join(", "))]
     UnknownMember {
         /// The name of the member.
         name: String,
     },
     /// The JSON object has a member twice.
-    #[error("`{name}` is there twice")]
+    #[error("the field `{name}` occurs twice")]
     RepeatedMember {
         /// The name of the member.
         name: &'static str,
     },
     /// The JSON object has the key or the value both as text and as JSON.
-    #[error("both `{name}` and `{name}_json`: one of them is possible")]
+    #[error("the line has both `{name}` and `{name}_json`; remove one of them")]
     BothForms {
         /// `key` or `value`.
         name: &'static str,
@@ -117,7 +117,7 @@ pub enum LineError {
         cause: String,
     },
     /// A record that a tool has exported is invalid or ambiguous.
-    #[error("a record of {tool}: {}", Printable(cause))]
+    #[error("a record exported by {tool}: {}", Printable(cause))]
     Export {
         /// The tool whose members the record has.
         tool: &'static str,
@@ -125,16 +125,18 @@ pub enum LineError {
         cause: String,
     },
     /// The line would get a warning, and the user wants none.
-    #[error("--strict refuses it, since it would get this warning: {}", Printable(warning))]
+    #[error("strict mode refuses input that causes a warning: {}", Printable(warning))]
     Strict {
         /// The text of the warning.
         warning: String,
     },
     /// The user has given a key for all lines, and this line has another.
-    #[error("the line has a key of its own, and --key names another")]
+    #[error("the line has a key of its own, which differs from --key")]
     OtherKey,
-    /// The timestamp in `.jsonl` is neither a whole number nor null.
-    #[error("timestamp: `{got}` is no whole number of milliseconds, and not null")]
+    /// The timestamp in `.jsonl` is not a time with one meaning.
+    #[error(
+        "timestamp: `{got}` is neither milliseconds since 1970 nor a time with a UTC offset, such as \"2026-11-28T10:05:07Z\""
+    )]
     Timestamp {
         /// The beginning of the value.
         got: String,
@@ -165,14 +167,14 @@ pub enum LineError {
         /// The beginning of the string.
         got: String,
     },
-    /// The headers are not a list.
-    #[error("headers: `{got}` is not [[name, value], ..]")]
+    /// The headers have none of the accepted forms.
+    #[error("headers: `{got}` is ambiguous or not a list; write [[name, value], ..]")]
     Headers {
         /// The beginning of the wrong JSON.
         got: String,
     },
     /// A header is not a pair of name and value.
-    #[error("header {count}: `{got}` is not [name, value]")]
+    #[error("header {count}: `{got}` is neither [name, value] nor {{\"key\":name,\"value\":value}}")]
     Header {
         /// The number of the header, from 1.
         count: usize,
@@ -180,7 +182,7 @@ pub enum LineError {
         got: String,
     },
     /// The name of a header is null.
-    #[error("header {count}: its name is null; only its value can be")]
+    #[error("header {count}: the name is null; only a header's value may be null")]
     HeaderName {
         /// The number of the header, from 1.
         count: usize,
@@ -219,12 +221,13 @@ pub enum RecordPart {
 }
 
 impl RecordPart {
-    /// Says which member accepts any JSON.
+    /// Says how to write other JSON.
     const fn hint(self) -> &'static str {
         match self {
-            Self::Key => "; any JSON can be `key_json`",
-            Self::Value => "; any JSON can be `value_json`",
-            Self::HeaderName(_) | Self::HeaderValue(_) => "",
+            Self::Key => "; to store it as JSON, use `key_json`",
+            Self::Value => "; to store it as JSON, use `value_json`",
+            Self::HeaderName(_) => "",
+            Self::HeaderValue(_) => r#"; write a number as text ("3") or as bytes ({"int":3})"#,
         }
     }
 }

@@ -5,6 +5,7 @@
 //! | `kcat -J` | `payload` and `offset` | in its strings as they are |
 //! | `kafkactl consume -o json` | `Partition` and `Offset` | Base64, without any mark |
 //! | kafbat UI | the same | replaced by U+FFFD |
+//! | `rpk topic consume` | nothing: `jsonl` reads it | replaced by U+FFFD |
 //! | `N.json` | `batch` and `timestamp_type` | as in `.jsonl` |
 
 use std::borrow::Cow;
@@ -20,7 +21,7 @@ use crate::units::{PartitionId, Timestamp};
 use crate::view::formats::encoding::Encoding;
 use crate::view::lines::error::{LineError, quote};
 use crate::view::lines::jsonl;
-use crate::view::lines::record::{LineHeader, LineRecord, Parsed, some_time};
+use crate::view::lines::record::{LineHeader, LineRecord, Parsed, time_with_offset};
 use crate::view::lines::types::LineTypes;
 
 /// The members of `N.json` that only say how the record was stored.
@@ -75,10 +76,17 @@ struct TextRecord {
     offset: IgnoredAny,
     timestamp: Option<String>,
     headers: Option<Headers>,
-    key: Option<String>,
-    /// A missing member must not become a tombstone.
-    #[serde(deserialize_with = "Option::deserialize")]
-    value: Option<String>,
+    #[serde(default, deserialize_with = "present")]
+    key: Field,
+    #[serde(default, deserialize_with = "present")]
+    value: Field,
+}
+
+/// `None` if the field is missing, and `Some(None)` if it is null.
+type Field = Option<Option<String>>;
+
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Field, D::Error> {
+    Option::deserialize(deserializer).map(Some)
 }
 
 /// A string that need not be UTF-8.
@@ -93,7 +101,7 @@ pub(super) fn parse(line: &[u8], types: &LineTypes) -> Option<Result<Parsed<'sta
     let (tool, members) = tool_of(line)?;
     let read = match tool.decoding_marks.iter().find(|name| members.contains_key(**name)) {
         Some(name) => Err(format!(
-            "`{name}` shows that it was decoded, so it lacks the stored bytes; export it without its schema, or use `topicfs copy`"
+            "`{name}` shows that the record was decoded, so the export lacks the original bytes; export it without its schema, or use `topicfs copy`"
         )),
         None => (tool.read)(line, types),
     };
@@ -114,7 +122,7 @@ fn of_kcat(line: &[u8], _types: &LineTypes) -> Result<Parsed<'static>, String> {
     let KcatRecord { topic, partition, ts, headers, key, payload, .. } = from_json(line)?;
     let [topic, key, value] = [topic, key, payload].map(|member| member.map(|bytes| bytes.0));
     let record = LineRecord {
-        timestamp: ts.and_then(some_time),
+        timestamp: ts.map(Timestamp),
         key,
         value,
         headers: headers.unwrap_or_default().0,
@@ -126,11 +134,25 @@ fn of_kcat(line: &[u8], _types: &LineTypes) -> Result<Parsed<'static>, String> {
 
 fn of_texts(line: &[u8], types: &LineTypes) -> Result<Parsed<'static>, String> {
     let TextRecord { partition, timestamp, headers, key, value, .. } = from_json(line)?;
-    if key.is_none() && timestamp.is_none() {
-        types.encoder.warnings.add(Part::Key, Concern::Missing, || {
-            "a record has neither `Key` nor `Timestamp`; kafkactl needs --print-keys, --print-timestamps and --print-headers".to_owned()
+    let value = value.ok_or(
+        "missing field `Value`. kafbat UI leaves it out of a tombstone; `jq -c '{Value: null} + .'` imports such records as tombstones",
+    )?;
+    // kafbat UI puts this field first. It leaves a key out only if it is null.
+    let is_kafbat = line
+        .trim_ascii_start()
+        .get(1..)
+        .is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\"Value\""));
+    let warnings = &types.encoder.warnings;
+    if key.is_some() {
+        warnings.dismiss(Part::Key, Concern::Missing);
+    } else if !is_kafbat || timestamp.is_none() {
+        warnings.add(Part::Key, Concern::Missing, || {
+            "a record has no `Key`, so it gets a null key. kafkactl needs --print-keys, --print-timestamps and --print-headers, even with \
+             --print-all; if the keys are null, `jq -c '{Key: null} + .'` says so"
+                .to_owned()
         });
     }
+    let key = key.flatten();
     for (part, text) in Part::BOTH.into_iter().zip([&key, &value]) {
         text.as_ref().map_or(Ok(()), |text| check_text(part, text, types))?;
     }
@@ -140,7 +162,7 @@ fn of_texts(line: &[u8], types: &LineTypes) -> Result<Parsed<'static>, String> {
         if text.contains(char::REPLACEMENT_CHARACTER) || may_be_base64(&text) {
             types.encoder.warnings.add(Part::Value, Concern::BinaryHeader, || {
                 format!(
-                    "the header `{}` is taken as text, but `{}` may stand for binary data",
+                    "the header `{}` is stored as text, but `{}` may stand for binary data",
                     quote(name),
                     quote(text.as_bytes())
                 )
@@ -148,7 +170,7 @@ fn of_texts(line: &[u8], types: &LineTypes) -> Result<Parsed<'static>, String> {
         }
     }
     let [key, value] = [key, value].map(|text| text.map(|text| Cow::Owned(text.into_bytes())));
-    let timestamp = timestamp.map(|text| time("Timestamp", &text)).transpose()?.flatten();
+    let timestamp = timestamp.map(|text| time("Timestamp", &text)).transpose()?;
     Ok(Parsed::of_texts(
         LineRecord { timestamp, key, value, headers, topic: None, partition },
         Provenance::New,
@@ -157,7 +179,7 @@ fn of_texts(line: &[u8], types: &LineTypes) -> Result<Parsed<'static>, String> {
 
 /// Many words are valid Base64 too. So only a text with its padding, or with the zero of a schema's id, is refused.
 fn check_text(part: Part, text: &str, types: &LineTypes) -> Result<(), String> {
-    const AS_TEXT: &str = "`jq -c '{key: .Key, value: .Value}'` takes it as text";
+    const AS_TEXT: &str = "`jq -c '{key: .Key, value: .Value}'` imports it as text";
     let member = part.choose(["Key", "Value"]);
     if text.contains(char::REPLACEMENT_CHARACTER) {
         return Err(format!(
@@ -181,10 +203,10 @@ fn check_text(part: Part, text: &str, types: &LineTypes) -> Result<(), String> {
     if text.ends_with('=') || text.starts_with("AAAA") {
         return Err(format!("{}; or {AS_TEXT}", doubt()));
     }
-    types
-        .encoder
-        .warnings
-        .add(part, Concern::Lossy, || format!("a {} is taken as text, but {}", part.name(), doubt()));
+        types
+            .encoder
+            .warnings
+            .add(part, Concern::Lossy, || format!("a {} is stored as text, but {}", part.name(), doubt()));
     Ok(())
 }
 
@@ -204,19 +226,16 @@ fn of_mount(line: &[u8], types: &LineTypes) -> Result<Parsed<'static>, String> {
         return Err("`tombstone` contradicts `value`; remove `tombstone`".to_owned());
     }
     if let Some(iso) = from_json::<Option<String>>(iso.as_bytes())?
-        && time("timestamp_iso", &iso)? != parsed.record.timestamp
+        && Some(time("timestamp_iso", &iso)?) != parsed.record.timestamp
     {
         return Err("`timestamp_iso` contradicts `timestamp`; remove `timestamp_iso`".to_owned());
     }
     Ok(parsed.into_owned())
 }
 
-/// Go writes a missing time as the year 1.
-fn time(member: &str, text: &str) -> Result<Option<Timestamp>, String> {
-    let time: jiff::Timestamp = text.parse().map_err(|_| {
-        format!("`{member}` is no time with an offset from UTC: `{}`", quote(text.as_bytes()))
-    })?;
-    Ok(some_time(time.as_millisecond()).filter(|_| !text.starts_with("0001-")))
+fn time(member: &str, text: &str) -> Result<Timestamp, String> {
+    time_with_offset(text)
+        .ok_or_else(|| format!("`{member}` is not a time with a UTC offset: `{}`", quote(text.as_bytes())))
 }
 
 fn from_json<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, String> {

@@ -91,29 +91,29 @@ impl fmt::Display for LineWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::CarriageReturns => f.write_str(
-                "lines end with a carriage return (\\r), which becomes part of the values; `tr -d '\\r'` takes it out",
+                "lines end with a carriage return (\\r), which becomes part of the values; `tr -d '\\r'` removes it",
             ),
             Self::Unchecked => f.write_str(
                 "`key` and `value` are appended as they are. Their schema is unknown here or doesn't fit, so an edit of `key_json` or \
                  `value_json` has no effect",
             ),
             Self::LooksLikeJsonl => f.write_str(
-                "the lines look like .jsonl, but each becomes a value as it is; append.jsonl takes key, value and headers from them",
+                "the lines look like .jsonl, but each whole line becomes a value; to get their keys and headers, use --input jsonl or append.jsonl",
             ),
             Self::PartOfJson => f.write_str(
-                "a JSON document seems to have several lines, but each line becomes a record; `topicfs append --input json` makes a \
-                 value of each document, and append.jsonl takes exported records",
+                "a JSON document seems to have several lines, but each line becomes a record; `topicfs append --input json` stores \
+                 each document as one value, and append.jsonl reads exported records",
             ),
             Self::LooksKeyed(separator) => write!(
                 f,
-                "the lines seem to begin with keys, but each becomes a value as it is; `topicfs append -K {separator:?}` splits the keys off"
+                "the lines seem to begin with keys, but each whole line becomes a value; `topicfs append -K {separator:?}` splits the keys off"
             ),
             Self::LoneCarriageReturn => f.write_str(
-                r"a carriage return alone ends no line, and becomes part of the value; `tr '\r' '\n'` makes lines",
+                r"a carriage return alone doesn't end a line, so it becomes part of the value; convert the input with `tr '\r' '\n'`",
             ),
             Self::NoSeparator => f.write_str("a line lacks the separator of -K, so its record has no key"),
             Self::EscapesInJson => f.write_str(
-                r"a value is JSON with backslashes, and .tsv takes these as its own escapes; `topicfs append -K '\t' SOURCE TOPIC` keeps each byte",
+                r"a value is JSON with backslashes, which .tsv reads as its own escapes; `topicfs append -K '\t' SOURCE TOPIC` keeps each byte",
             ),
             Self::SeveralPartitions => f.write_str(
                 "lines of several partitions go into this one; TOPIC/append.jsonl puts each key into its own partition",
@@ -124,7 +124,7 @@ impl fmt::Display for LineWarning {
                  new times (topicfs append --timestamp now)"
             ),
             Self::Seconds(Timestamp(time)) => {
-                write!(f, "the timestamp {time} looks like seconds; it is taken as milliseconds, a day in January 1970 or soon after")
+                write!(f, "the timestamp {time} looks like seconds; it is stored as milliseconds, which is a date in 1970. Multiply it by 1000")
             }
         }
     }

@@ -3,17 +3,18 @@
 //! | member | is |
 //! |---|---|
 //! | `topic`, `partition`, `offset` | any JSON. They are not stored, so a line of another partition can be appended as it is |
-//! | `timestamp` | a whole number of milliseconds; null, -1 or a missing member means the time of appending |
-//! | `key`, `value` | bytes; null or none of it is null |
+//! | `timestamp` | milliseconds, or text as in RFC 3339; null, -1 or a missing member means the time of appending |
+//! | `key`, `value` | bytes; null or none of it is null. Any other object or array counts as `key_json` or `value_json` |
 //! | `key_json`, `value_json` | any JSON, in place of `key` or `value`: the bytes are that JSON as it stands in the line |
 //! | `key_schema`, `value_schema` | the schema that encodes that JSON. If the bytes are there too, they count, and the JSON must be theirs |
 //! | `key_message`, `value_message` | the type of a Protobuf message |
-//! | `headers` | `[[name, value], ..]`: each of them bytes, only the value can be null |
+//! | `headers` | `[[name, value], ..]`, `[{"key":name,"value":value}, ..]` or `{name:value, ..}`. Names and values are bytes; only a value can be null |
 //!
 //! Bytes are a string, `{"base64":".."}` (RFC 4648, with padding), `{"hex":".."}` (digits of either case), or a number as in
 //! `{"long":2}`. Members come in any order. No other member is possible and none twice: a name with a typing error must not lose data.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Deserialize;
@@ -25,14 +26,14 @@ use crate::decode::{Compared, Described, Encoder, Line, Notation, Part, Provenan
 use crate::units::Timestamp;
 use crate::view::formats::encoding::Encoding;
 use crate::view::lines::error::{LineError, NAMES, RecordPart, quote};
-use crate::view::lines::record::{LineHeader, LineRecord, Parsed, some_time};
+use crate::view::lines::record::{LineHeader, LineRecord, Parsed, time_with_offset, warn_of_replaced};
 
 /// Reads a line, without a place that has schemas.
 ///
 /// # Errors
 /// If the line is not a valid record.
 pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
-    parse_with(line, &Encoder::default()).map(|parsed| parsed.record)
+    parse_with(line, &Encoder::default()).map(Parsed::into_record)
 }
 
 /// Reads a line.
@@ -61,6 +62,9 @@ pub(super) fn parse_with<'a>(line: &'a [u8], encoder: &Encoder) -> Result<Parsed
         value_schema,
         value_message,
     ] = members.values;
+    let objects = [key, value].map(|raw| raw.and_then(meaning_of_object));
+    let (key, key_json) = move_json(Part::Key.choose(objects), key, key_json);
+    let (value, value_json) = move_json(Part::Value.choose(objects), value, value_json);
     let of_key = described(Part::Key, key_json, key_schema, key_message)?;
     let of_value = described(Part::Value, value_json, value_schema, value_message)?;
     let record = LineRecord {
@@ -71,17 +75,53 @@ pub(super) fn parse_with<'a>(line: &'a [u8], encoder: &Encoder) -> Result<Parsed
         topic: topic.map(|raw| Cow::Borrowed(raw.get().trim_matches('"').as_bytes())),
         partition: partition.and_then(|raw| raw.get().trim_matches('"').parse().ok()),
     };
+    if !headers.is_some_and(are_pairs) {
+        warn_of_replaced(
+            &record,
+            [key, value].map(|raw| raw.is_some_and(|raw| raw.get().starts_with('"'))),
+            &encoder.warnings,
+        );
+    }
     let provenance =
         if offset.is_some_and(|raw| raw.get() != "null") { Provenance::Export } else { Provenance::New };
     let parts = [(of_key, key), (of_value, value)];
     let notation = |bytes: Option<_>| if bytes.is_some() { Notation::Bytes } else { Notation::Json };
     let notations = parts.map(|(described, bytes)| described.is_none().then(|| notation(bytes)));
-    let mut parsed = Parsed { record, provenance, notations, is_unchecked: false };
+    let mut parsed = Parsed { record, provenance, notations, is_unchecked: false, objects };
     for (described, bytes) in parts {
         let apply = |described| apply_schema(encoder, described, notation(bytes), &mut parsed);
         described.map_or(Ok(()), apply).map_err(|cause| LineError::Schema { cause })?;
     }
     Ok(parsed)
+}
+
+/// An object stands for bytes if all its fields have the names of encodings. `None` if this is no object or array.
+#[inline]
+fn meaning_of_object(raw: &RawValue) -> Option<Notation> {
+    /// Reading stops at the first other field.
+    #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+    #[serde(field_identifier, rename_all = "lowercase")]
+    enum Field {
+        Base64,
+        Hex,
+        Int,
+        Long,
+        Bigint,
+    }
+    raw.get().starts_with(['{', '[']).then(|| {
+        let fields = serde_json::from_str::<BTreeMap<Field, IgnoredAny>>(raw.get());
+        if fields.is_ok_and(|fields| !fields.is_empty()) { Notation::Bytes } else { Notation::Json }
+    })
+}
+
+/// Treats JSON in `key` or `value` as if it were in `key_json` or `value_json`.
+fn move_json<T>(object: Option<Notation>, plain: Option<T>, json: Option<T>) -> (Option<T>, Option<T>) {
+    if object == Some(Notation::Json) && json.is_none() { (None, plain) } else { (plain, json) }
+}
+
+/// Whether headers have the form in which `.jsonl` shows them. Such a line has lost no bytes.
+fn are_pairs(headers: &RawValue) -> bool {
+    headers.get().strip_prefix('[').is_some_and(|list| !list.trim_ascii_start().starts_with('{'))
 }
 
 /// Returns the members of a key or value that has JSON and a schema. `jq` writes null for members that a record lacks.
@@ -200,9 +240,17 @@ impl Visitor<'_> for NameVisitor {
 }
 
 fn time(raw: Option<&RawValue>) -> Result<Option<Timestamp>, LineError> {
-    let Some(raw) = raw.map(RawValue::get).filter(|raw| *raw != "null") else { return Ok(None) };
-    let ms = raw.parse().map_err(|_| LineError::Timestamp { got: quote(raw.as_bytes()) })?;
-    Ok(some_time(ms))
+    /// Text with another number of digits may be seconds, or a date such as 20261128.
+    const DIGITS_OF_MILLISECONDS: usize = 13;
+    let Some(raw) = raw.map(RawValue::get) else { return Ok(None) };
+    let time = raw.parse().ok().map(Timestamp).or_else(|| {
+        let Some(text) = serde_json::from_str::<Option<String>>(raw).ok()? else {
+            return Some(Timestamp::NONE);
+        };
+        let ms = text.parse().ok().filter(|_| text.len() == DIGITS_OF_MILLISECONDS);
+        ms.map(Timestamp).or_else(|| time_with_offset(&text))
+    });
+    time.map(Some).ok_or_else(|| LineError::Timestamp { got: quote(raw.as_bytes()) })
 }
 
 /// The key or the value, from whichever of its two members is there.
@@ -239,17 +287,63 @@ fn is_decoded(json: &RawValue) -> bool {
 }
 
 fn headers(raw: &RawValue) -> Result<Vec<LineHeader<'_>>, LineError> {
-    if raw.get() == "[]" {
+    let text = raw.get();
+    if matches!(text, "[]" | "null") {
         return Ok(Vec::new());
     }
-    let pairs: Vec<&RawValue> = serde_json::from_str(raw.get())
-        .map_err(|_| LineError::Headers { got: quote(raw.get().as_bytes()) })?;
-    (1..).zip(pairs).map(|(count, pair)| header(count, pair)).collect()
+    let wrong = || LineError::Headers { got: quote(text.as_bytes()) };
+    if text.starts_with('{') {
+        // `{"key":"a","value":"b"}` may be one header or two.
+        if serde_json::from_str::<NamedHeader<'_>>(text).is_ok() {
+            return Err(wrong());
+        }
+        let pairs =
+            serde_json::Deserializer::from_str(text).deserialize_map(FieldsVisitor).map_err(|_| wrong())?;
+        return (1..).zip(pairs).map(|(count, pair)| header(count, pair)).collect();
+    }
+    let items: Vec<&RawValue> = serde_json::from_str(text).map_err(|_| wrong())?;
+    (1..).zip(items).map(|(count, item)| header(count, pair_of(count, item)?)).collect()
 }
 
-fn header(count: usize, pair: &RawValue) -> Result<LineHeader<'_>, LineError> {
-    let [name, value]: [&RawValue; 2] = serde_json::from_str(pair.get())
-        .map_err(|_| LineError::Header { count, got: quote(pair.get().as_bytes()) })?;
+/// A header as rpk and many clients show it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NamedHeader<'a> {
+    #[serde(borrow)]
+    key: &'a RawValue,
+    #[serde(borrow)]
+    value: &'a RawValue,
+}
+
+/// Reads the fields of an object in their order, also those whose name repeats.
+struct FieldsVisitor;
+
+impl<'de> Visitor<'de> for FieldsVisitor {
+    type Value = Vec<(&'de RawValue, &'de RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
+}
+
+fn pair_of(count: usize, item: &RawValue) -> Result<(&RawValue, &RawValue), LineError> {
+    let pair = match item.get() {
+        text if text.starts_with('{') => {
+            serde_json::from_str(text).map(|NamedHeader { key, value }| (key, value))
+        }
+        text => serde_json::from_str(text),
+    };
+    pair.map_err(|_| LineError::Header { count, got: quote(item.get().as_bytes()) })
+}
+
+fn header<'a>(
+    count: usize,
+    (name, value): (&'a RawValue, &'a RawValue),
+) -> Result<LineHeader<'a>, LineError> {
     let name = bytes(RecordPart::HeaderName(count), name)?.ok_or(LineError::HeaderName { count })?;
     Ok((name, bytes(RecordPart::HeaderValue(count), value)?))
 }
@@ -424,23 +518,20 @@ mod tests {
     fn names_are_exact_and_come_once() {
         let names = "topic, partition, offset, timestamp, key, key_json, value, value_json, headers, \
                      key_schema, key_message, value_schema, value_message";
-        assert_eq!(
-            message(r#"{"valeu":"v"}"#),
-            format!("`valeu` is no member of a record: there are {names}")
-        );
+        assert_eq!(message(r#"{"valeu":"v"}"#), format!("unknown field `valeu`; expected {names}"));
         assert!(matches!(parse(br#"{"Key":1}"#), Err(LineError::UnknownMember { .. })));
         let long = format!(r#"{{"{}\u001b":1}}"#, "x".repeat(500));
-        assert_eq!(
-            message(&long),
-            format!("`{}…` is no member of a record: there are {names}", "x".repeat(60))
-        );
+        assert_eq!(message(&long), format!("unknown field `{}…`; expected {names}", "x".repeat(60)));
         for name in NAMES {
             let line = format!(r#"{{"{name}":null,"{name}":null}}"#);
             assert_eq!(parse(line.as_bytes()), Err(LineError::RepeatedMember { name }));
         }
         for name in ["key", "value"] {
             let line = format!(r#"{{"{name}":null,"{name}_json":null}}"#);
-            assert_eq!(message(&line), format!("both `{name}` and `{name}_json`: one of them is possible"));
+            assert_eq!(
+                message(&line),
+                format!("the line has both `{name}` and `{name}_json`; remove one of them")
+            );
         }
     }
 
@@ -448,7 +539,7 @@ mod tests {
     fn non_objects_and_truncated_objects_get_different_errors() {
         let expected = "expected a JSON object, found";
         assert_eq!(message(""), format!("{expected} ``"));
-        assert_eq!(message("[1]"), format!("{expected} `[1]`; `jq -c '.[]'` makes lines of an array"));
+        assert_eq!(message("[1]"), format!("{expected} `[1]`; `jq -c '.[]'` converts an array to lines"));
         assert_eq!(message("hello\u{1b}"), format!("{expected} `hello\\u{{1b}}`"));
         assert_eq!(message(r#"{"value":"v"} x"#), "byte 15: trailing characters");
         assert_eq!(message(r#"{"value":"v"}{}"#), "byte 14: trailing characters");
@@ -457,32 +548,31 @@ mod tests {
         assert_eq!(message(r#"{value:1}"#), "byte 2: key must be a string");
         assert_eq!(message(r#"{"value":tru}"#), "byte 13: expected ident");
         assert!(matches!(parse(b"{\"value\":\"a\nb\"}"), Err(LineError::Syntax { .. })));
-        let not_text = "byte 11 is not UTF-8; other bytes are {\"base64\":\"..\"}";
+        let not_text = "byte 11 is not UTF-8; write binary data as {\"base64\":\"..\"}";
         assert_eq!(parse(b"{\"value\":\"\xff\"}").unwrap_err().to_string(), not_text);
     }
 
     #[test]
     fn an_error_in_a_member_names_the_member() {
         for wrong in ["1.0", "\"1\"", "1e3", "9223372036854775808", "true", "[]"] {
-            let expected = format!("timestamp: `{wrong}` is no whole number of milliseconds, and not null");
+            let expected = format!(
+                "timestamp: `{wrong}` is neither milliseconds since 1970 nor a time with a UTC offset, such as \"2026-11-28T10:05:07Z\""
+            );
             assert_eq!(message(&format!(r#"{{"timestamp":{wrong}}}"#)), expected);
         }
         let forms = r#"is not a string, null, {"base64":".."} or {"hex":".."}"#;
         for wrong in [
             "1",
             "true",
-            "[\"a\"]",
-            "{}",
             r#"{"base64":null}"#,
             r#"{"base64":1}"#,
             r#"{"hex":"","base64":""}"#,
             r#"{"hex":"","hex":""}"#,
-            r#"{"text":""}"#,
         ] {
-            let expected = format!("value: `{wrong}` {forms}; any JSON can be `value_json`");
+            let expected = format!("value: `{wrong}` {forms}; to store it as JSON, use `value_json`");
             assert_eq!(message(&format!(r#"{{"value":{wrong}}}"#)), expected);
         }
-        assert_eq!(message(r#"{"key":1}"#), format!("key: `1` {forms}; any JSON can be `key_json`"));
+        assert_eq!(message(r#"{"key":1}"#), format!("key: `1` {forms}; to store it as JSON, use `key_json`"));
         assert_eq!(message(r#"{"key":{"base64":"wyg"}}"#), "key: `wyg` is not base64");
         assert_eq!(message(r#"{"key":{"hex":"0"}}"#), "key: `0` is not hex");
         assert_eq!(message(r#"{"key":{"hex":"0g"}}"#), "key: `0g` is not hex");
@@ -493,14 +583,15 @@ mod tests {
     #[test]
     fn an_error_in_a_header_has_the_number_of_the_header() {
         let of = |headers: &str| message(&format!(r#"{{"headers":{headers}}}"#));
-        assert_eq!(of("null"), "headers: `null` is not [[name, value], ..]");
-        assert_eq!(of(r#"{"a":"b"}"#), r#"headers: `{"a":"b"}` is not [[name, value], ..]"#);
-        assert_eq!(of(r#"[["a","b"],"c"]"#), r#"header 2: `"c"` is not [name, value]"#);
-        assert_eq!(of(r#"[["a"]]"#), r#"header 1: `["a"]` is not [name, value]"#);
-        assert_eq!(of(r#"[["a","b","c"]]"#), r#"header 1: `["a","b","c"]` is not [name, value]"#);
-        assert_eq!(of(r#"[[null,"b"]]"#), "header 1: its name is null; only its value can be");
+        assert_eq!(of("1"), "headers: `1` is ambiguous or not a list; write [[name, value], ..]");
+        let forms = r#"is neither [name, value] nor {"key":name,"value":value}"#;
+        assert_eq!(of(r#"[["a","b"],"c"]"#), format!(r#"header 2: `"c"` {forms}"#));
+        assert_eq!(of(r#"[["a"]]"#), format!(r#"header 1: `["a"]` {forms}"#));
+        assert_eq!(of(r#"[["a","b","c"]]"#), format!(r#"header 1: `["a","b","c"]` {forms}"#));
+        assert_eq!(of(r#"[[null,"b"]]"#), "header 1: the name is null; only a header's value may be null");
         let forms = r#"is not a string, null, {"base64":".."} or {"hex":".."}"#;
+        let numbers = r#"write a number as text ("3") or as bytes ({"int":3})"#;
         assert_eq!(of(r#"[[1,"b"]]"#), format!("header 1, name: `1` {forms}"));
-        assert_eq!(of(r#"[["a",[]]]"#), format!("header 1, value: `[]` {forms}"));
+        assert_eq!(of(r#"[["a",[]]]"#), format!("header 1, value: `[]` {forms}; {numbers}"));
     }
 }

@@ -41,6 +41,15 @@ pub(super) fn of_escaped_row(line: &[u8]) -> Option<LineWarning> {
         .then_some(LineWarning::EscapesInJson)
 }
 
+/// Whether a line of `-K` begins with JSON that is longer than its key.
+pub(super) fn cuts_json(line: &[u8], key: &[u8]) -> bool {
+    if !is_container(key) && !key.starts_with(b"\"") {
+        return false;
+    }
+    let mut documents = serde_json::Deserializer::from_slice(bare(line)).into_iter::<IgnoredAny>();
+    matches!(documents.next(), Some(Ok(_))) && documents.byte_offset() > key.len()
+}
+
 fn is_container(json: &[u8]) -> bool {
     matches!(json.trim_ascii_start().first(), Some(b'{' | b'['))
 }

@@ -107,7 +107,7 @@ impl LineFormat {
 /// If the line isn't a valid record. Never fails for [`LineFormat::Text`], [`LineFormat::Nul`] and
 /// [`LineFormat::Blob`].
 pub fn parse(format: LineFormat, line: &[u8]) -> Result<LineRecord<'_>, LineError> {
-    parse_with(format, line, &Encoder::default()).map(|parsed| parsed.record)
+    parse_with(format, line, &Encoder::default()).map(Parsed::into_record)
 }
 
 /// Like [`parse`], with the schemas of a topic.

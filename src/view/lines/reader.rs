@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::mem::discriminant;
 
-use crate::decode::{Notation, Part, Provenance};
+use crate::decode::{Concern, Notation, Part, Provenance};
 use crate::units::{PartitionId, Timestamp};
 use crate::view::lines::csv::{CsvOptions, Table};
-use crate::view::lines::error::LineError;
+use crate::view::lines::error::{LineError, quote};
 use crate::view::lines::input::{self, LineWarning};
 use crate::view::lines::record::{LineRecord, Parsed};
 use crate::view::lines::types::LineTypes;
@@ -50,6 +50,10 @@ pub(super) struct LineReader {
     has_record: bool,
     /// The partition that the first line names.
     origin: Option<PartitionId>,
+    /// For `key` and `value`: what the first object in that field stood for.
+    objects: [Option<Notation>; 2],
+    /// The warning that strict mode has refused. Each warning is given once, so a repeated line would pass without this.
+    refused_warning: Option<String>,
     /// At most one of each kind.
     pub(super) warnings: Vec<LineWarning>,
 }
@@ -67,8 +71,16 @@ impl LineReader {
             is_for_partition,
             has_record: false,
             origin: None,
+            objects: [None; 2],
+            refused_warning: None,
             warnings,
         }
+    }
+
+    /// Prepares for the next file. Warnings that were given are not repeated.
+    pub(super) fn restart(&mut self) {
+        self.table.restart();
+        self.has_record = false;
     }
 
     /// Reads the next line. `None` if it is no record.
@@ -96,13 +108,51 @@ impl LineReader {
                 .headers
                 .push((name.clone().into_bytes().into(), Some(value.clone().into_bytes().into())));
         }
+        parsed.record.timestamp.take_if(|_| self.options.ignores_times);
+        self.warn_of_ambiguity(line, &parsed);
         self.types.apply(&mut parsed)?;
         if self.options.key.is_some() {
             self.add_key(&mut parsed.record)?;
         }
-        parsed.record.timestamp.take_if(|_| self.options.ignores_times);
         self.is_unchecked = parsed.is_unchecked;
-        Ok(Some(parsed.record))
+        Ok(Some(parsed.into_record()))
+    }
+
+    /// Warns if a line may mean another record than the one that is stored.
+    #[inline]
+    fn warn_of_ambiguity(&mut self, line: &[u8], parsed: &Parsed<'_>) {
+        let warnings = &self.types.encoder.warnings;
+        if parsed.record.timestamp == Some(Timestamp::NONE) {
+            warnings.add(Part::Value, Concern::Undated, || {
+                "a record has no timestamp (-1 or null), so it gets the current time; `topicfs append --timestamp now` gives \
+                 all records that time, and `topicfs copy` keeps a missing timestamp"
+                    .to_owned()
+            });
+        }
+        if self.format == LineFormat::Keyed
+            && let Some(key) = parsed.record.key.as_deref().filter(|key| lookalikes::cuts_json(line, key))
+        {
+            warnings.add(Part::Key, Concern::CutKey, || {
+                format!(
+                    "the separator of -K is inside the JSON that a line begins with, so the key is only `{}`; \
+                     use a separator that no key contains, such as -K '\\t'",
+                    quote(key)
+                )
+            });
+        }
+        for part in Part::BOTH {
+            if let Some(meaning) = part.choose(parsed.objects)
+                && *part.choose_mut(&mut self.objects).get_or_insert(meaning) != meaning
+            {
+                warnings.add(part, Concern::MixedObjects, || {
+                    format!(
+                        "some objects in `{0}` are stored as JSON, but those like {{\"hex\":\"..\"}} or {{\"long\":1}} as the bytes \
+                         that they encode; put JSON into `{0}_json`",
+                        part.name()
+                    )
+                });
+            }
+        }
     }
 
     #[inline]
@@ -128,7 +178,7 @@ impl LineReader {
         if record.key == given.key { Ok(()) } else { Err(LineError::OtherKey) }
     }
 
-    /// Fails if a record would get a warning. Call it before the record is sent.
+    /// Fails if this record or an earlier one would get a warning. Call it before the record is sent.
     pub(super) fn check_strictly(
         &mut self,
         line: &[u8],
@@ -141,7 +191,8 @@ impl LineReader {
             .drain(..)
             .map(|warning| warning.to_string())
             .chain(self.types.encoder.warnings.take());
-        all.next().map_or(Ok(()), |warning| Err(LineError::Strict { warning }))
+        self.refused_warning = self.refused_warning.take().or(all.next());
+        self.refused_warning.clone().map_or(Ok(()), |warning| Err(LineError::Strict { warning }))
     }
 
     /// Notes that a record was taken, and adds warnings about probable mistakes in it.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::decode::{Encoded, Notation, Part, Provenance};
+use crate::decode::{Concern, Encoded, Notation, Part, Provenance, Warnings};
 use crate::format::batch_builder::NewRecord;
 use crate::format::record::Header;
 use crate::units::{PartitionId, Timestamp};
@@ -27,7 +27,8 @@ pub struct LineRecord<'a> {
     pub partition: Option<PartitionId>,
 }
 
-/// A record whose key and value don't have the types of their topic yet.
+/// A record whose key and value don't have the types of their topic yet. Its timestamp is [`Timestamp::NONE`] if the line
+/// says that it has none.
 #[derive(Debug)]
 pub(super) struct Parsed<'a> {
     pub(super) record: LineRecord<'a>,
@@ -36,11 +37,24 @@ pub(super) struct Parsed<'a> {
     pub(super) notations: [Option<Notation>; 2],
     /// Whether the line has JSON beside its bytes that could not be compared with them.
     pub(super) is_unchecked: bool,
+    /// For the fields `key` and `value` of `.jsonl`: what the object or array in them stands for.
+    pub(super) objects: [Option<Notation>; 2],
 }
 
 impl<'a> Parsed<'a> {
     pub(super) const fn of_texts(record: LineRecord<'a>, provenance: Provenance) -> Self {
-        Self { record, provenance, notations: [Some(Notation::Text); 2], is_unchecked: false }
+        Self {
+            record,
+            provenance,
+            notations: [Some(Notation::Text); 2],
+            is_unchecked: false,
+            objects: [None; 2],
+        }
+    }
+
+    pub(super) fn into_record(mut self) -> LineRecord<'a> {
+        self.record.timestamp.take_if(|time| time.is_none());
+        self.record
     }
 
     pub(super) fn into_owned(self) -> Parsed<'static> {
@@ -77,7 +91,27 @@ impl LineRecord<'_> {
     }
 }
 
-/// Converts milliseconds to a timestamp. Returns `None` for -1, which means no timestamp.
-pub(super) fn some_time(ms: i64) -> Option<Timestamp> {
-    Some(Timestamp(ms)).filter(|timestamp| !timestamp.is_none())
+/// Warns of U+FFFD in the headers, and in the key and the value if they were given as strings.
+pub(super) fn warn_of_replaced(record: &LineRecord<'_>, are_strings: [bool; 2], warnings: &Warnings) {
+    let parts = [("the key", &record.key), ("the value", &record.value)].into_iter().zip(are_strings);
+    let texts = parts.filter(|(_, is_string)| *is_string).map(|((name, bytes), _)| (name, bytes.as_deref()));
+    let headers = record.headers.iter().flat_map(|(name, value)| [Some(&**name), value.as_deref()]);
+    let is_replaced = |text: &[u8]| {
+        memchr::memchr_iter(0xef, text).any(|at| text.get(at..at + 3) == Some("\u{fffd}".as_bytes()))
+    };
+    let mut all = texts.chain(headers.map(|text| ("a header", text)));
+    if let Some((name, _)) = all.find(|(_, text)| text.is_some_and(is_replaced)) {
+        warnings.add(Part::Value, Concern::Replaced, || {
+            format!(
+                "{name} of a record contains U+FFFD, so the export may have lost bytes: rpk replaces binary data with it. \
+                 `topicfs cat --json` exports all bytes"
+            )
+        });
+    }
+}
+
+/// Reads a time as in RFC 3339. Go writes a missing time as the year 1.
+pub(super) fn time_with_offset(text: &str) -> Option<Timestamp> {
+    let time: jiff::Timestamp = text.parse().ok()?;
+    Some(if text.starts_with("0001-") { Timestamp::NONE } else { Timestamp(time.as_millisecond()) })
 }

@@ -29,7 +29,7 @@ pub enum WriteError {
         lines: String,
     },
     /// The file takes nothing after [`Self::Partly`], since a repeated write would store lines twice.
-    #[error("an earlier write was stored in part; close the file, and write only the missing lines")]
+    #[error("an earlier write was only partly stored; close the file, and write only the missing lines")]
     Ended,
 }
 
@@ -45,7 +45,7 @@ impl WriteError {
     pub(super) fn of_records(error: AppendError, numbers: &[u64]) -> Self {
         let AppendError::Partly { cause, missing, in_doubt } = error else { return Self::Append(error) };
         let mut lines = format!(
-            "Nothing behind line {} was sent. The lines up to it are stored, except these.",
+            "Nothing after line {} was sent. The lines up to it are stored, except these.",
             numbers.last().unwrap_or(&0)
         );
         for (label, indexes) in [("Not stored", missing), ("Perhaps stored", in_doubt)] {

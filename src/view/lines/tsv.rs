@@ -20,8 +20,9 @@
 use std::borrow::Cow;
 
 use crate::decode::Provenance;
+use crate::units::Timestamp;
 use crate::view::lines::error::{Column, LineError, quote};
-use crate::view::lines::record::{LineRecord, Parsed, some_time};
+use crate::view::lines::record::{LineRecord, Parsed};
 
 /// A column with this text is null.
 const NULL: &[u8] = b"\\N";
@@ -31,7 +32,7 @@ const NULL: &[u8] = b"\\N";
 /// # Errors
 /// If the number of columns is wrong, or a column is invalid.
 pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
-    parse_row(line).map(|parsed| parsed.record)
+    parse_row(line).map(Parsed::into_record)
 }
 
 #[inline]
@@ -52,8 +53,9 @@ pub(super) fn parse_row(line: &[u8]) -> Result<Parsed<'_>, LineError> {
         [Some(offset), Some(timestamp), Some(key), Some(value), None] => {
             let column = |count, name| Column { count, of: 4, name };
             let offset = offset.number(column(1, "offset"))?;
+            let timestamp = timestamp.number(column(2, "timestamp"))?.map(Timestamp);
             let record = LineRecord {
-                timestamp: timestamp.number(column(2, "timestamp"))?.and_then(some_time),
+                timestamp: timestamp.or(offset.map(|_| Timestamp::NONE)),
                 key: key.bytes(column(3, "key"))?,
                 value: value.bytes(column(4, "value"))?,
                 ..LineRecord::default()
@@ -265,13 +267,13 @@ mod tests {
         assert_eq!(message(b"1\t2\t3\t4\t5\t\t"), format!("{counts} 7"));
         assert_eq!(message(b"k;v, w"), format!("{counts} 1; tabs separate columns, and this line has `;`"));
         assert_eq!(message(b"a b\tc\td"), format!("{counts} 3"));
-        let cut = "a backslash at its end begins nothing; `\\\\` is a backslash";
+        let cut = "a backslash at its end is not a valid escape; write a backslash as `\\\\`";
         assert_eq!(message(b"k\tv\\"), format!("column 2 of 2 (value): {cut}"));
         assert_eq!(message(b"1\t2\tk\tv\\\\\\"), format!("column 4 of 4 (value): {cut}"));
-        assert_eq!(message(b"k\tv\tx\ty"), "column 1 of 4 (offset): `k` is no whole number, and not `\\N`");
+        assert_eq!(message(b"k\tv\tx\ty"), "column 1 of 4 (offset): `k` is neither an integer nor `\\N`");
         for (wrong, shown) in [("", ""), ("1.5", "1.5"), ("9223372036854775808", "9223372036854775808")] {
             let line = format!("\\N\t{wrong}\tk\tv");
-            let expected = format!("column 2 of 4 (timestamp): `{shown}` is no whole number, and not `\\N`");
+            let expected = format!("column 2 of 4 (timestamp): `{shown}` is neither an integer nor `\\N`");
             assert_eq!(message(line.as_bytes()), expected);
         }
     }

@@ -15,7 +15,7 @@ pub(super) struct LineTypes {
     pub(super) may_have_rules: bool,
     pub(super) encoder: Encoder,
     /// For keys and values: whether all further ones are stored as they are, without a warning.
-    is_settled: [bool; 2],
+    pub(super) is_settled: [bool; 2],
 }
 
 impl LineTypes {
@@ -65,7 +65,7 @@ impl LineTypes {
                     return Err(LineError::Table { cause: format!("{}: {}", part.name(), cause()) });
                 }
                 None => self.encoder.warnings.add(part, Concern::Misfit, || {
-                    format!("a {} is taken as it is: {}", part.name(), cause())
+                    format!("a {} is stored as it is: {}", part.name(), cause())
                 }),
             }
         }
@@ -82,7 +82,7 @@ impl LineTypes {
             Outcome::Encoded(encoded) => record.set(part, encoded),
             Outcome::BytesLost => {
                 let cause = format!(
-                    "with {}={}, a table doesn't have the stored bytes; use .jsonl",
+                    "with {}={}, a table doesn't contain the original bytes; use .jsonl",
                     part.name(),
                     encoding.name()
                 );
@@ -122,7 +122,7 @@ impl LineTypes {
             input.line.provenance = Provenance::Export;
         }
         let own = input.part.name();
-        let effect = input.part.choose([", and another spelling is another key in another partition", ""]);
+        let effect = input.part.choose([", so a key may change and go to another partition", ""]);
         self.encoder.warn_lossy(input, || format!("with {own}=json lacks white space{effect}"));
     }
 }

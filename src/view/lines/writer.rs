@@ -117,6 +117,12 @@ impl LineWriter {
         self
     }
 
+    /// Begins another file, after [`Self::end_record`]. Its lines are counted from 1.
+    pub(crate) fn begin_file(&mut self) {
+        self.to.lines = 0;
+        self.to.reader.restart();
+    }
+
     /// The number of the next line, from 1.
     pub(crate) const fn next_line(&self) -> u64 {
         self.to.lines + 1
@@ -172,8 +178,8 @@ impl LineWriter {
             refused = self.to.reserve(rest, &mut self.reserved).err();
         }
         if refused.is_none() && rest > max_bytes {
-            let line = pending.after(done);
-            refused = Some(WriteError::of_line(line, LineError::TooLong { len: rest, most: max_bytes }));
+            let error = LineError::TooLong { len: rest, most: self.to.sink.max_batch_bytes() };
+            refused = Some(WriteError::of_line(pending.after(done), error));
         }
         let taken = if refused.is_some() { Ok(pending.commit_lines(done)) } else { pending.commit(done) };
         let taken = taken.unwrap_or_else(|error| {
@@ -232,9 +238,9 @@ impl LineWriter {
         if !reader.format.has_keys() && (rest.is_empty() || is_size_known) {
             return Ok(());
         }
-        let before = (reader.table.clone(), reader.types.encoder.warnings.clone());
+        let before = (reader.table.clone(), reader.types.encoder.warnings.clone(), reader.types.is_settled);
         let record = reader.read(rest).and_then(|record| reader.table.check_end().map(|()| record));
-        (reader.table, reader.types.encoder.warnings) = before;
+        (reader.table, reader.types.encoder.warnings, reader.types.is_settled) = before;
         let Some(record) = record.map_err(|error| WriteError::of_line(rest, error))? else { return Ok(()) };
         let limit = self.to.sink.max_batch_bytes();
         if !fits_alone(&record.as_new(&record.headers(), Timestamp(0)), compression, limit) {

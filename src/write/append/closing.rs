@@ -75,7 +75,7 @@ pub(crate) fn close_before_exit() {
         if *mark != Mark::InPlace
             && let Err(error) = directory.close_locked(&mut state, &mut mark)
         {
-            tracing::warn!(%error, "the logs could not be closed in order");
+            tracing::warn!(%error, "the logs could not be closed cleanly");
         }
         mem::forget((state, mark));
     }
@@ -182,7 +182,7 @@ impl OpenDirectory {
             && let Err(error) = self.close_locked(&mut state, &mut mark)
             && *mark != Mark::InPlace
         {
-            tracing::warn!(%error, "the mark of a clean stop could not be restored: the next program that opens the directory checks its logs");
+            tracing::warn!(%error, "the clean shutdown file could not be restored: the next program that opens the directory checks its logs");
         }
     }
 

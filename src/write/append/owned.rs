@@ -350,9 +350,10 @@ impl OwnedDirectory {
             let epochs = read_epochs(directory);
             return Ok(OpenedLog { active, end: base, producers: Producers::default(), epochs });
         };
-        let (segment_end, end) = resume(directory, last, interval)?.ok_or_else(|| {
-            OpenError::NeedsRecovery { cut: format!("{}: its end can't be found", last.path.display()) }
-        })?;
+        let (segment_end, end) =
+            resume(directory, last, interval)?.ok_or_else(|| OpenError::NeedsRecovery {
+                cut: format!("{}: the end of this segment can't be found", last.path.display()),
+            })?;
         let (producers, epochs) = state_at(directory, &segments, end, self.limits)?;
         let active = ActiveSegment::open(self.disk(), directory, segment_end)?;
         Ok(OpenedLog { active, end, producers, epochs })

@@ -20,7 +20,7 @@ pub(super) fn warn_if_in_doubt(
 ) {
     if may_be_forgotten(timestamp) {
         tracing::warn!(
-            "{topic}/{partition}: the batch at offset {base_offset} was sent again for lack of an answer. Brokers don't always \
+            "{topic}/{partition}: the batch at offset {base_offset} was sent again because no response arrived. Brokers don't always \
              recognise a repeated batch with old timestamps, so the log may have its records twice"
         );
     }

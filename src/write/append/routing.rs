@@ -97,11 +97,11 @@ impl Routes<'_> {
         if let Some(named) = origin.partition.filter(|named| is_own && *named != partition) {
             return Err(format!(
                 "the line is from {topic}/{named}, but Java's producer would put its key into partition {partition}; \
-                 -o partitioner=keep takes the partition of the line, and -o partitioner=murmur2 that of the key"
+                 -o partitioner=keep uses the line's partition, and -o partitioner=murmur2 uses the key's"
             ));
         }
         if self.present.binary_search(&partition).is_err() {
-            return Err(format!("the record belongs in {topic}/{partition}, which is not here"));
+            return Err(format!("the record belongs in {topic}/{partition}, which is not in this directory"));
         }
         Ok(Some(partition))
     }
@@ -116,12 +116,17 @@ impl Routes<'_> {
         let least = self.present.last().map_or(0, |last| last.saturating_add(1));
         let count = match self.router.count {
             PartitionCount::Stated(count) if count >= least => count,
-            PartitionCount::Stated(count) => return Err(format!("{topic} has more than {count} partitions")),
+            PartitionCount::Stated(count) => {
+                return Err(format!(
+                    "{topic} has more than {count} partitions: partition {} exists; correct -o partitions",
+                    least - 1
+                ));
+            }
             PartitionCount::Present if here == least => here,
             PartitionCount::Present | PartitionCount::Unknown => {
                 return Err(format!(
-                    "the directory may hold only some partitions of {topic}, so the place of a key is unknown; \
-                     -o partitions=N says how many the topic has"
+                    "the directory may hold only some partitions of {topic}, so the partition of a key is unknown; \
+                     give the topic's partition count with -o partitions=N"
                 ));
             }
         };
@@ -148,14 +153,14 @@ fn check_sample(sample: &KeySample, count: PartitionId) -> Result<(), String> {
         others.into_iter().max().filter(|(fitting, _)| *fitting > javas && is_most(*fitting))
     {
         return Err(format!(
-            "are placed by {name}, not by Java's murmur2; -o partitioner={name} does the same, and -o partitioner=murmur2 overrules it"
+            "were partitioned with {name}, not with Java's murmur2; -o partitioner={name} does the same, and -o partitioner=murmur2 overrules it"
         ));
     }
     // Partitions may have been added since the records were written.
     if is_most(javas) || (2..count).any(|earlier| is_most(fitting(KeyHash::Murmur2, &[count, earlier]))) {
         return Ok(());
     }
-    Err("are not where a usual producer puts their keys; choose with -o partitioner=murmur2, crc32, fnv1a or keep".to_owned())
+    Err("match no known partitioner; choose one with -o partitioner=murmur2, crc32, fnv1a or keep".to_owned())
 }
 
 #[cfg(test)]
@@ -177,7 +182,7 @@ mod tests {
             assert!(checked(KeyHash::Crc32).unwrap_err().contains("partitioner=crc32 does"));
             assert!(checked(KeyHash::Fnv1a).unwrap_err().contains("partitioner=fnv1a does"));
         }
-        assert!(check_sample(&sample(|_| Some(0)), 12).unwrap_err().contains("not where"));
+        assert!(check_sample(&sample(|_| Some(0)), 12).unwrap_err().contains("match no known"));
         assert_eq!(check_sample(&Vec::new(), 12), Ok(()));
     }
 

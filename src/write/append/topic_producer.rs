@@ -399,7 +399,7 @@ fn name_refused_feature(error: ClientError, batch: Option<&NewBatch>) -> ClientE
         // Event Hubs answers with the second code.
         (Some(code::UNSUPPORTED_COMPRESSION_TYPE | code::UNSUPPORTED_FOR_MESSAGE_FORMAT), codec) => error
             .with_advice(&format!(
-                "The batch has the codec {}; -o compression.type=uncompressed leaves it out",
+                "The batch is compressed with {}; -o compression.type=uncompressed turns that off",
                 codec.name()
             )),
         _ => error,

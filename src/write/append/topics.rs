@@ -26,13 +26,17 @@ const MAX_METADATA_BYTES: u64 = 64 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum TopicError {
     /// Kafka doesn't allow this topic name.
-    #[error("{name:?} is no name of a topic: 1 to 249 letters, digits, dots, underscores and hyphens")]
+    #[error(
+        "{name:?} is not a valid topic name: use 1 to 249 letters, digits, dots, underscores and hyphens"
+    )]
     Name {
         /// The refused name.
         name: String,
     },
     /// The name equals another topic's name once dots are replaced by underscores, as Kafka does in names of metrics.
-    #[error("{name:?} collides with {other:?}: Kafka takes dots for underscores in names of metrics")]
+    #[error(
+        "{name:?} collides with {other:?}: Kafka treats dots and underscores as the same in metric names"
+    )]
     Collision {
         /// The refused name.
         name: String,

@@ -46,7 +46,7 @@ pub struct Checkpoints {
 /// A checkpoint that is malformed or can't be read, so that a broker wouldn't start.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{}: {cause}. A broker would not start with this file, and nothing is written beside it. Restore it from a backup, or remove it: \
+    "{}: {cause}. A broker would not start with this file, so topicfs writes nothing to this directory. Restore it from a backup, or remove it: \
      then {}", path.display(), without(path)
 )]
 pub struct CheckpointFileError {
@@ -67,11 +67,11 @@ enum CheckpointCause {
 fn without(path: &Path) -> &'static str {
     match path.file_name().and_then(|name| name.to_str()) {
         Some(names::LOG_STARTS) => {
-            "records that were deleted may be served again, up to where their segment begins"
+            "records that were deleted may be served again, back to the start of their segment"
         }
-        Some(names::RECOVERY_POINTS) => "all logs are checked at the next unclean start",
+        Some(names::RECOVERY_POINTS) => "all logs are checked after the next unclean shutdown",
         Some(names::HIGH_WATERMARKS) => "high watermarks begin at the start of their logs",
-        _ => "compaction begins anew",
+        _ => "compaction starts again from the beginning",
     }
 }
 

@@ -10,7 +10,7 @@ use crate::units::{Offset, PartitionId, ProducerId};
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
     /// The record alone makes a batch above `max.message.bytes`.
-    #[error("the record makes a batch of more than max.message.bytes = {limit}")]
+    #[error("record too large: max.message.bytes is {limit}")]
     TooLarge {
         /// The largest batch in bytes.
         limit: usize,
@@ -35,15 +35,15 @@ pub enum AppendError {
         path: PathBuf,
     },
     /// A write or sync failed before. The log has to be recovered first.
-    #[error("{}: writing failed before; unmount, and mount again: that recovers the log", path.display())]
+    #[error("{}: an earlier write or sync failed; unmount and mount again to recover the log", path.display())]
     Broken {
         /// The partition's directory.
         path: PathBuf,
     },
     /// A producer's transaction is open. Until it ends, `read_committed` consumers don't see records behind its first offset.
     #[error(
-        "producer {} has a transaction open since offset {since}: consumers with read_committed see nothing behind it until it ends; \
-         append_to_open_transactions=true appends all the same", producer.0
+        "producer {} has a transaction open since offset {since}: consumers with read_committed see no later records until it ends; \
+         -o append_to_open_transactions=true appends anyway", producer.0
     )]
     OpenTransaction {
         /// The producer that began the transaction.
@@ -52,7 +52,7 @@ pub enum AppendError {
         since: Offset,
     },
     /// The topic is compacted, so each record needs a key.
-    #[error("the record has no key, which each needs in a topic with cleanup.policy=compact")]
+    #[error("the record has no key, but the topic has cleanup.policy=compact, which requires one")]
     NoKey,
     /// The partition was removed, or another directory has its name.
     #[error("{}: the partition was removed or replaced", path.display())]
@@ -70,7 +70,9 @@ pub enum AppendError {
     #[error(transparent)]
     Cluster(#[from] ClientError),
     /// A live cluster was asked to take the records, but didn't say in time whether it has them.
-    #[error("{error}. The log may have the records all the same: read its end before you write them again")]
+    #[error(
+        "{error}. The records may have been stored anyway: read the end of the partition before you write them again"
+    )]
     Unconfirmed {
         /// The last answer, or why there is none.
         error: ClientError,
@@ -99,7 +101,7 @@ pub enum AppendError {
     },
     /// A partition of a live cluster has lost records that it had confirmed.
     #[error(
-        "partition {partition} has lost records: it ended at offset {expected}, and now goes on at {got}"
+        "partition {partition} has lost records: its log end offset was {expected}, but the next batch got offset {got}"
     )]
     Truncated {
         /// The partition's number.

@@ -78,17 +78,17 @@ impl fmt::Display for Cut {
         let what = match self.kind {
             CutKind::Torn => "a torn tail",
             CutKind::Zero => "a zero tail",
-            CutKind::Damaged => "damage",
-            CutKind::Replaced => "all of a segment in whose place compaction put a damaged one",
-            CutKind::BelowStart => "all of a segment below the log start offset",
+            CutKind::Damaged => "corrupt data",
+            CutKind::Replaced => "a whole segment that compaction replaced with a corrupt one",
+            CutKind::BelowStart => "a whole segment below the log start offset",
         };
-        write!(f, "{} at {}: {what} of {} bytes", self.path.display(), self.position, self.len)?;
+        write!(f, "{} at byte {}: {what} of {} bytes", self.path.display(), self.position, self.len)?;
         if !self.cause.is_empty() {
             write!(f, " ({})", self.cause)?;
         }
         if let Some((first, last)) = self.lost.offsets {
             let batches = if self.lost.batches == 1 { "batch" } else { "batches" };
-            write!(f, ", with {} sound {batches} behind it, offsets {first} to {last}", self.lost.batches)?;
+            write!(f, ", with {} valid {batches} after it, offsets {first} to {last}", self.lost.batches)?;
         }
         Ok(())
     }

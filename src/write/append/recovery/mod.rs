@@ -104,13 +104,13 @@ pub enum RecoveryError {
     #[error(transparent)]
     Log(#[from] LogError),
     /// A segment is compressed, or its name isn't one that a broker gives. No broker could append to this log.
-    #[error("{}: a segment as a backup tool or a tiered store keeps it: nothing can be appended behind it", path.display())]
+    #[error("{}: this segment is in the format of a backup tool or of tiered storage, so topicfs can't append to its partition", path.display())]
     Packed {
         /// The segment.
         path: PathBuf,
     },
     /// A link or directory has the name of a log.
-    #[error("{}: is no file; put the log itself there, or take this away", path.display())]
+    #[error("{}: is not a regular file; replace it with the segment itself, or remove it", path.display())]
     NoFile {
         /// The link or directory.
         path: PathBuf,
@@ -121,7 +121,9 @@ pub enum RecoveryError {
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Recovery would cut bytes that may still be useful.
-    #[error("{cut}; `topicfs recover --quarantine DIR` keeps what it cuts")]
+    #[error(
+        "{cut}; `topicfs recover --quarantine DIR SOURCE` truncates the log and saves the removed bytes in DIR"
+    )]
     NeedsRecovery {
         /// Describes the first of these cuts.
         cut: String,
