@@ -6,8 +6,8 @@
 # their segment still exists.
 from: first-segment
 
-# Fail with an I/O error at a damaged batch, so that no incomplete copy looks complete.
-# The default, skip, continues with the next sound batch.
+# Fail with an I/O error at a corrupt batch, so that no incomplete copy looks complete.
+# The default, skip, continues with the next valid batch.
 on_damage: error
 
 # List all formats, also .log, which has the original bytes.
@@ -19,7 +19,7 @@ listing: full
 # Archives sometimes contain links instead of copies.
 follow_symlinks: true
 
-# Damaged lengths are common here, so refuse larger batches than these.
+# Corrupt lengths are common here, so refuse larger batches than these.
 max_batch_bytes: 64MiB
 max_decoded_bytes: 256MiB
 

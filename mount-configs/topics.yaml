@@ -6,10 +6,10 @@
 # For every topic, unless a rule below says otherwise.
 tail_records: 500
 
-# Each name works as an extension: log.csv, tail.csv, by-offset/12.csv, by-offset/100..200.csv.
+# Each name works as an extension: log.sizes, tail.sizes, by-offset/12.sizes, by-offset/100..200.sizes.
 # The format strings are those of kcat -f. Keep the single quotes, because YAML changes backslashes in double quotes.
 formats:
-  csv: '%o,%{T:iso},%k,%S\n'
+  sizes: '%o,%{T:iso},%k,%S\n'
   kv: '%k=%s\n'
   # For programs: each value with its length in front, so that it can contain any bytes.
   framed: '%R%s'

@@ -46,6 +46,7 @@ pub use head::HeadArgs;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 use sections::{CONNECTING, OPENING, PATHS, PRINTING, SOURCE, STOPPED_SOURCE, Sources, below_flags};
 use shared::CONFIGURATION;
+pub(super) use shared::warn_if_csv_lacks_values;
 pub use shared::{OptionArgs, ReportFormat};
 pub(crate) use splits::ProgramArgs;
 pub use splits::SplitsArgs;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use super::args::{CheckArgs, ConfigArgs, ConfigCommand};
+use super::args::{CheckArgs, ConfigArgs, ConfigCommand, warn_if_csv_lacks_values};
 use crate::config::{Caller, Config};
 use crate::fs::options::topic_options::TopicRule;
 
@@ -24,6 +24,7 @@ pub fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
 /// If the file has a mistake, or the source can't be opened. The first mistake is reported with its line and column.
 fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let config = Config::load(Some(&args.file), &[], Caller::Person)?;
+    warn_if_csv_lacks_values(&config);
     let mut lines = vec![format!("{}: fine", args.file.display())];
     if let Some(source) = &args.source {
         let (source, mut own) = Config::load_for(source, Some(&args.file), &[], Caller::Person)?;

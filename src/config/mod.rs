@@ -18,7 +18,8 @@
 //! | `words` | `-o opt,opt=value`, and the options that fstab and mount(8) add |
 //! | `yaml` | the YAML file with its sections `topics:` and `formats:` |
 //!
-//! This module opens no file except the given configuration file, and for a named source the user's own.
+//! This module opens no file except the given configuration file, and for a named source the user's own. If a schema is given as
+//! the path of a file, it also searches the folder of schemas for that name.
 
 mod archives;
 mod client;
@@ -145,6 +146,11 @@ impl Config {
             let text = text::read(path);
             let text = text.map_err(|cause| ConfigError::Unreadable { path: path.to_owned(), cause })?;
             yaml::read(&mut config, path, &text)?;
+            // The folder of `-o schemas` decides which of the file's schemas are paths. Its errors are reported below.
+            for (key, input) in words.settings.iter().filter(|(key, _)| key.name() == "schemas") {
+                let _ = key.assign(&mut config, &input.value());
+            }
+            schemas::anchor_files(&mut config, path.parent().unwrap_or(path));
         }
         config.mount.log_file = words.log_file;
         if !words.formats.is_empty() {
@@ -162,6 +168,7 @@ impl Config {
             config.options.topics.push(TopicRule { pattern, choices });
         }
         client::anchor_paths(&mut config, Path::new(""));
+        schemas::anchor_files(&mut config, Path::new(""));
         let from_source = config.mount.allow_other;
         config.options.access = if from_source { Access::FromSource } else { Access::OwnerOnly };
         Ok(config)

@@ -1,9 +1,12 @@
 //! The options that say where schemas are.
 
-use std::path::PathBuf;
+use std::cell::LazyCell;
+use std::path::{Path, PathBuf};
 
 use super::Config;
+use super::client::anchored;
 use super::kind::Texts;
+use crate::decode::places::{Folder, is_file_name};
 use crate::fs::options::topic_options::TopicChoices;
 
 pub(super) const REGISTRY: Texts<Config> = Texts {
@@ -67,10 +70,28 @@ pub(super) const OF_READER: Texts<TopicChoices> = Texts {
     },
 };
 
+/// Makes each schema that is given as a path absolute, starting from `directory`. A name in the folder of schemas stays as it is.
+pub(super) fn anchor_files(config: &mut Config, directory: &Path) {
+    let options = &mut config.options;
+    let folder =
+        LazyCell::new(|| options.schemas.as_deref().map(|path| Folder::open(&anchored(path, Path::new("")))));
+    for choices in options.topics.iter_mut().map(|rule| &mut rule.choices).chain([&mut options.topic]) {
+        let names = [&mut choices.key_schema, &mut choices.value_schema, &mut choices.reader_schema];
+        for name in
+            names.into_iter().flatten().filter(|name| is_file_name(name) && !name.starts_with("subject:"))
+        {
+            let path = anchored(Path::new(name), directory);
+            if path.is_file() && !folder.iter().flatten().any(|folder| folder.has(name)) {
+                *name = path.to_string_lossy().into_owned();
+            }
+        }
+    }
+}
+
 fn check_url(url: &str) -> Result<(), &'static str> {
     match url.trim().split_once("://") {
         _ if url.contains(['@', '?']) => Err(
-            "other users could see a login here. Set basic.auth.user.info in a client's file, and give it as --command-config",
+            "other users could see credentials in this URL; set basic.auth.user.info in a client configuration, and pass that with --command-config",
         ),
         Some(("http" | "https", rest)) if !rest.is_empty() => Ok(()),
         _ => Err("expected http://HOST:PORT or https://HOST:PORT"),

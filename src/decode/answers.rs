@@ -14,7 +14,7 @@ use crate::decode::field_use::Checked;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::notes::{Note, Notes};
 use crate::decode::places::{Miss, Places, Question};
-use crate::decode::reader_option::ReaderSchema;
+use crate::decode::reader_option::{ReaderSchema, Setting};
 use crate::decode::rule::{Rule, Target, subject};
 use crate::decode::schema::{Language, Schema};
 use crate::decode::style::Style;
@@ -250,10 +250,19 @@ impl TopicSchemas {
         self.ask(id, |question| self.places.find_registered(question))
     }
 
+    /// Only an option may name a path. A line of input may come from somebody who must not read the file.
+    fn is_option(&self, rule: &Rule) -> bool {
+        self.rules.iter().flatten().any(|own| own == rule)
+            || matches!(&self.reader.setting, Setting::OfValues(own) if own == rule)
+    }
+
     pub(super) fn find_rule(&self, part: Part, rule: &Rule) -> Result<Arc<Schema>, Miss> {
         let id = match &rule.target {
             Target::Id(id) => *id,
             Target::Subject(subject) => self.latest(part, subject, IdKind::Registry)?,
+            Target::InFolder if rule.is_path() && self.is_option(rule) => {
+                return self.places.find_file(&rule.name);
+            }
             Target::InFolder => return self.places.find_in_folder(|folder| folder.named(&rule.name)),
             Target::OfTopic => {
                 return self.places.find_in_folder(|folder| folder.with_stem(&subject(&self.topic, part)));

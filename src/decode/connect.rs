@@ -16,8 +16,15 @@ pub(super) const NAME: &str = "connect-json";
 
 /// A quick test that all other values fail.
 #[inline]
-pub(super) fn may_be_envelope(bytes: &[u8]) -> bool {
+pub(crate) fn may_be_envelope(bytes: &[u8]) -> bool {
     bytes.strip_prefix(b"{").is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\"schema\""))
+}
+
+/// Returns the payload as `--pretty` shows it. `None` if the bytes are not an envelope.
+#[inline]
+pub(crate) fn payload_of_envelope(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut payload = may_be_envelope(bytes).then(Vec::new)?;
+    decode(bytes, Numbers::default(), &mut payload).map(|()| payload)
 }
 
 /// Appends the payload. `None` if the bytes are no envelope; then nothing is appended.

@@ -16,6 +16,7 @@ use crate::decode::places::Miss;
 use crate::decode::plain::{PlainType, advice_for_number};
 use crate::decode::protobuf::Fields;
 use crate::decode::reading::{Failure, Reader, Reading, frames};
+use crate::decode::rule::Rule;
 use crate::decode::stage::{Decoded, RecordDecoder, Schemas};
 use crate::decode::style::{AvroJson, Style};
 use crate::decode::window::Window;
@@ -287,7 +288,7 @@ impl SchemaDecoder {
                 format!("{own}s with the schema {name} are shown as stored: {cause}{}", advice())
             }),
             (Some(Answer::Skipped), _) => self.note(offset, Event::NoSchema(id.skipped()), || {
-                format!("many {own}s begin like ids that have no schema, so new ids of that kind are not looked up")
+                format!("too many {own}s seem to have an unknown schema id, so further ids of that kind are not looked up")
             }),
             _ => {}
         }
@@ -301,7 +302,9 @@ impl SchemaDecoder {
 
     /// A user who has asked for no decoding and has no schemas gets no warning.
     fn note(&self, offset: Offset, event: Event, text: impl FnOnce() -> String) {
-        let is_expected = self.need(event.id().part) == Need::Required || !self.schemas.places.is_empty();
+        let part = event.id().part;
+        let has_file = self.schemas.rule(part).is_some_and(Rule::is_path);
+        let is_expected = self.need(part) == Need::Required || !self.schemas.places.is_empty() || has_file;
         let volume = if is_expected { Volume::Warning } else { Volume::Quiet };
         self.schemas.notes.add((&self.schemas.topic, self.partition, Some(offset)), event, volume, text);
     }

@@ -87,13 +87,13 @@ impl Encoder {
         let by_id = |id| Ok(Choice { id, schema: self.find(id)?, message: None });
         let choice = match (name, in_header) {
             (SchemaName::Word(word @ (container::NAME | connect::NAME)), _) => {
-                return Err(format!("{word} can't be encoded; keep `{own}`"));
+                return Err(format!("topicfs can't encode {word}; keep the field `{own}` in the line"));
             }
             (SchemaName::Id(id), Some(named)) if id.to_string() == named.to_string() => {
                 by_id(named).map_err(unknown)?
             }
             (_, Some(named)) => {
-                return Err(format!("a header names the schema {named}, not {name}; remove it"));
+                return Err(format!("a header names the schema {named}, not {name}; remove that header"));
             }
             (SchemaName::Id(id), None) => by_id(id).map_err(unknown)?,
             (SchemaName::Word(word), None) => {
@@ -166,7 +166,7 @@ impl Encoder {
         let in_header = Frame::of_headers(part, &[], line.headers.iter().copied());
         if let Some(named) = in_header.filter(|named| named.id != *id) {
             return Err(Misfit::ambiguous(format!(
-                "a header names the schema {}, not {id}; remove it",
+                "a header names the schema {}, not {id}; remove that header",
                 named.id
             )));
         }
@@ -179,9 +179,9 @@ impl Encoder {
         let layout = in_header.map_or_else(|| self.layout(choice), |frame| frame.layout);
         with_window(part, json, |json| {
             let written = schema.encode(layout, message.as_deref(), json, writing)?;
-            for (concern, text) in [(Concern::Choice, &written.choice), (Concern::Schema, &schema.doubt)] {
-                text.iter()
-                    .for_each(|text| self.warnings.add(part, concern, || format!("{}: {text}", part.name())));
+            let doubts = written.doubts.iter().map(|(concern, text)| (*concern, text));
+            for (concern, text) in doubts.chain(schema.doubt.iter().map(|text| (Concern::Schema, text))) {
+                self.warnings.add(part, concern, || format!("{}: {text}", part.name()));
             }
             Ok(frame(
                 if in_header.is_some() { SchemaId::rule(part) } else { *id },
@@ -202,7 +202,7 @@ impl Encoder {
         if has_apicurio && usage.kind() != Some(IdKind::Registry) {
             self.warnings.add(id.part, Concern::Framing, || {
                 format!(
-                    "new {own}s name their schema as Confluent's serializers do, and none of the topic's newest does. Apicurio's \
+                    "new {own}s get Confluent's wire format, which none of the topic's newest {own}s has. Apicurio's \
                      deserializers may not read them"
                 )
             });
@@ -222,7 +222,7 @@ impl Encoder {
         let own = part.name();
         let refused = |place: String| {
             format!(
-                "{place} from `{own}`. Remove `{own}` to encode the JSON, or the other `{own}_` members to keep the bytes"
+                "{place} from `{own}`. Remove `{own}` to encode the JSON, or the other `{own}_` fields to keep the bytes"
             )
         };
         let (mut plain, mut rule) = (None, None);

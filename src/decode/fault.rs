@@ -29,7 +29,7 @@ pub(crate) enum Fault {
     TooMuchJson,
     #[error("it is larger than 16 MiB")]
     TooLarge,
-    #[error("it is no valid Protobuf message of this type")]
+    #[error("it is not a valid Protobuf message of this type")]
     NotProtobuf,
     #[error("the schema has no such message")]
     NoMessage,

@@ -188,6 +188,6 @@ impl Logical {
             Self::Timestamp(digits) => like("2026-12-25T10:00:00", digits, "Z"),
             Self::LocalTimestamp(digits) => like("2026-12-25T10:00:00", digits, ""),
         };
-        format!("a text like \"{example}\"")
+        format!("a string like \"{example}\"")
     }
 }

@@ -131,7 +131,7 @@ impl UsedIds {
             let new_id = if is_guid { *id } else { SchemaId { number: number.into(), ..*id } };
             if self.conflict(new_id, &self.proven.read()[id])?.is_some() {
                 return Err(format!(
-                    "the schema {id} is registered, but the destination doesn't give it back as {new_id}"
+                    "the schema {id} is registered, but the destination doesn't return it for the new id {new_id}"
                 ));
             }
             new_ids.0.extend((new_id != *id).then_some((*id, number)));

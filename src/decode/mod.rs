@@ -106,6 +106,7 @@ pub(crate) use answers::{KeyTexts, TopicSchemas};
 pub(crate) use changes::FieldPath;
 pub(crate) use column_schemas::{ColumnSchemas, Subject};
 pub(crate) use columns::{ColumnType, Fit, TYPE_MEMBER, cells};
+pub(crate) use connect::{may_be_envelope, payload_of_envelope};
 pub(crate) use decoder::{SchemaDecoder, Way, may_have_convention};
 pub(crate) use encoder::{Compared, Described, Encoder, Line};
 pub(crate) use fault::Misfit;

@@ -122,7 +122,7 @@ impl PlainType {
             (Self::ProtobufRaw, _) => {
                 return Err(Misfit::new("protobuf-raw has no types, so it can't be encoded"));
             }
-            (Self::Gzip, _) => return Err(Misfit::new("topicfs only unpacks gzip")),
+            (Self::Gzip, _) => return Err(Misfit::new("topicfs can decompress gzip, but not compress it")),
             (Self::Int, Json::Number(text)) => {
                 text.parse().ok().map(|number| i32::to_be_bytes(number).into())
             }

@@ -101,7 +101,7 @@ impl TopicSchemas {
         }
         unfitting.ok_or_else(|| {
             Miss::Unknown(format!(
-                "no place has the subject {}; reader_schema also takes subject:NAME, an id or a file",
+                "the subject {} was not found; reader_schema also takes subject:NAME, an id or a file",
                 subject(&self.topic, part)
             ))
         })
@@ -120,7 +120,7 @@ impl TopicSchemas {
             |rule| self.find_rule(part, rule).map(|schema| Candidate { schema, id: None, doubt: None });
         match self.rule_of_reader(part) {
             Some(Rule { target: Target::Subject(subject), .. }) => {
-                let unknown = || Miss::Unknown(format!("no place has the subject {subject}"));
+                let unknown = || Miss::Unknown(format!("the subject {subject} was not found"));
                 self.newest(part, subject, writer)?.ok_or_else(unknown).map(Some)
             }
             Some(rule) => named(rule).map(Some),

@@ -31,6 +31,11 @@ impl Rule {
         Self { name: name.to_owned(), target }
     }
 
+    /// The configuration has made each path absolute that is not a name in the folder.
+    pub(super) fn is_path(&self) -> bool {
+        self.name.starts_with('/')
+    }
+
     pub(super) const fn is_subject(&self) -> bool {
         matches!(self.target, Target::Subject(_))
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::decode::numbers::Numbers;
 use crate::decode::protobuf::types::Types;
+use crate::decode::warnings::Concern;
 
 /// The form of the JSON for Avro.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -69,6 +70,8 @@ pub(crate) enum Provenance {
     Export,
     #[default]
     New,
+    /// Like `New`, but kafkactl or kafbat UI has exported it. Their JSON for Avro has a letter for each byte.
+    Tool,
 }
 
 /// The settings of one encoding.
@@ -85,8 +88,8 @@ pub(super) struct Written {
     /// The bytes that name the type of a Protobuf message.
     pub(super) of_type: Vec<u8>,
     pub(super) payload: Vec<u8>,
-    /// Describes a choice between types that all fit.
-    pub(super) choice: Option<String>,
+    /// The warnings about values that may mean something else.
+    pub(super) doubts: Vec<(Concern, String)>,
 }
 
 impl From<Style> for Writing<'_> {

@@ -60,7 +60,7 @@ impl Encoder {
                 return Outcome::AsGiven;
             }
             Notation::Bytes => Err(Misfit::new(format!(
-                "these are its bytes; in .jsonl, {}_json takes a value",
+                "the input is taken as raw bytes; in .jsonl, put a typed value into {}_json",
                 input.part.name()
             ))),
             Notation::Text
@@ -79,7 +79,7 @@ impl Encoder {
         let part = input.part;
         let is_binary = plain == PlainType::Uuid && self.usage().of(part).has_binary_uuids();
         let written = if is_binary { PlainType::BinaryUuid } else { plain };
-        let text = std::str::from_utf8(input.bytes).map_err(|_| Misfit::new("it is no text"))?;
+        let text = std::str::from_utf8(input.bytes).map_err(|_| Misfit::new("it is not UTF-8 text"))?;
         let encoded = with_window(part, text, |json| match input.notation {
             Notation::Text => written.encode_text(json).map(Encoded::from),
             _ => written.encode(json).map(Encoded::from),
@@ -173,7 +173,7 @@ impl Encoder {
     fn encode_input(&self, input: Input<'_>, json: Option<&str>, choice: &Choice) -> Result<Encoded, Misfit> {
         let Input { part, line, .. } = input;
         let cause = if input.notation == Notation::Bytes {
-            "these are its bytes, not its JSON"
+            "the input is taken as raw bytes, not as JSON"
         } else {
             "it is not JSON"
         };
@@ -181,7 +181,7 @@ impl Encoder {
             json.ok_or_else(|| Misfit::new(cause)).and_then(|json| self.encode_with(choice, json, line));
         let encoded = encoded.or_else(|misfit| {
             let is_text = input.notation == Notation::Text
-                && line.provenance == Provenance::New
+                && line.provenance != Provenance::Export
                 && choice.schema.language == Language::Avro;
             let text = std::str::from_utf8(input.bytes).ok().filter(|_| is_text && !misfit.is_ambiguous);
             text.and_then(|text| self.encode_with(choice, &Json::Text(text.to_owned()).to_text(), line).ok())
@@ -194,7 +194,7 @@ impl Encoder {
         let other = self.usage().of(part).ids().find(|id| *id != choice.id);
         match other.filter(|_| part == Part::Key || choice.id.kind == IdKind::Rule) {
             Some(other) if choice.id.kind == IdKind::Rule => self.warnings.add(part, Concern::Unlike, || {
-                format!("the topic's {own}s name the schema {other}, and the new ones name none; -o {own}_schema=latest takes that of the registry")
+                format!("the topic's {own}s have the schema id {other}, but the new ones get no schema id; -o {own}_schema=latest uses the registry's schema")
             }),
             Some(other) => self.warnings.add(part, Concern::Unlike, || {
                 format!(
@@ -217,7 +217,7 @@ impl Encoder {
             let own = part.name();
             self.warnings.add(part, Concern::Unlike, || {
                 format!(
-                    "the topic's {own}s have the schema {id}, but new ones are stored as they are, and consumers may stop at them; \
+                    "the topic's {own}s have the schema {id}, but new ones are stored as they are, and consumers may fail on them; \
                      -o {own}_schema=latest encodes JSON"
                 )
             });

@@ -13,6 +13,10 @@ pub(crate) enum Concern {
     Lossy,
     /// Several types fit.
     Choice,
+    /// Another tool means other bytes by this text.
+    Spelling,
+    /// A missing field gets its default, but may have been null.
+    Default,
     /// The schema may be the wrong one.
     Schema,
     /// The topic's other records name a schema, or another one.

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::decode::may_have_framed_key;
+use crate::decode::{may_be_envelope, may_have_framed_key};
 use crate::format::key_hash::KeyHash;
 use crate::fs::call::Call;
 use crate::fs::gaps;
@@ -55,8 +55,9 @@ fn partitions_of_key(
         |number: &PartitionId| views.iter().copied().find(|view| view.partition.name.partition == *number);
     let own: Vec<_> = numbers.iter().map(view_of).collect::<Option<_>>()?;
     // The search meets the same error, and reports it.
-    let is_decoded =
-        first.may_show_key_if(name, || begins_with_framed_key(own.iter().chain(views).copied())).ok()?;
+    let is_decoded = first
+        .may_show_key_if(name, || begins_with_framed_key(name, own.iter().chain(views).copied()))
+        .ok()?;
     let text = match is_decoded {
         true => "key_partitioner needs the stored bytes of a key, but these keys are decoded. All partitions are searched".to_owned(),
         false => format!(
@@ -71,17 +72,21 @@ fn partitions_of_key(
     (!is_decoded).then_some(numbers)
 }
 
-/// Whether a key in the first batch of these partitions may name a schema.
+/// Whether a key in the first batch of these partitions may name a schema, or have `name` as its payload.
 fn begins_with_framed_key<'a>(
+    name: &[u8],
     views: impl Iterator<Item = &'a Arc<PartitionView>>,
 ) -> Result<bool, ViewError> {
     for view in views {
         let snapshot = Snapshot::new(view.clone());
+        let may_be_payload = view.renderer.may_name_payload(name);
         let mut is_framed = None;
         Cursor::new(view.clone(), snapshot.start()?..snapshot.end()?).read_to_end(
             &snapshot,
             |_, mut records| {
-                is_framed = Some(records.any(|record| may_have_framed_key(&record)));
+                is_framed = Some(records.any(|record| {
+                    may_have_framed_key(&record) || may_be_payload && record.key.is_some_and(may_be_envelope)
+                }));
                 ControlFlow::Break(())
             },
         )?;

@@ -154,7 +154,7 @@ fn a_terminal_is_told_once_which_name_decodes() {
     );
     assert!(
         hints("-o schemas_topic= data sensors/0/tail-1")[0]
-            .contains("They need the schema 7: there is no topic of schemas")
+            .contains("They need the schema 7: no schema registry is set")
     );
     assert_eq!(
         hints("data orders/0/tail-1 sensors/0@decoded/tail-1 sensors/0/tail-1.jsonl sensors/0/info"),

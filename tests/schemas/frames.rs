@@ -82,7 +82,10 @@ fn glue_has_its_schemas_in_a_folder() {
     let decoded = [r#""a""#, r#""a""#, r#""shop.B""#, r#""shop.B.In""#, r#""shop.C""#, r#""shop.Z""#];
     assert_eq!(data.query("-o schemas=s", ".value_message // .value_json"), decoded);
     assert_eq!(data.query("-o schemas=s", ".value_schema")[0], format!("\"glue:{UUID}\""));
-    assert!(data.causes("")[0].ends_with("Glue's schemas are only read from a folder, see -o schemas=DIR"));
+    assert!(
+        data.causes("")[0]
+            .ends_with("topicfs reads AWS Glue's schemas only from a folder; set -o schemas=DIR")
+    );
 }
 
 #[test]
@@ -188,7 +191,7 @@ fn a_small_value_cannot_claim_much_time_or_memory() {
         "nested too deeply",
         "end too early",
         "over 256 MiB",
-        "no valid Protobuf message of this type",
+        "not a valid Protobuf message of this type",
     ];
     let causes = data.causes("");
     assert!(

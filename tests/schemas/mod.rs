@@ -1,5 +1,7 @@
 //! Avro, Protobuf and JSON Schema in keys and values.
 
+mod configurations;
+mod connect_keys;
 mod conventions;
 mod files;
 mod filtering;
@@ -7,7 +9,10 @@ mod finding;
 mod fixture;
 mod frames;
 mod generated;
+mod like_java;
 mod oracle;
+mod other_tools;
+mod paths;
 mod places;
 mod protobuf;
 mod random;

@@ -46,7 +46,7 @@ fn deleted_versions_stay_usable() {
         data.causes("-o schemas_topic=own")[0]
             .ends_with("it is not in own, or in a part of it that can't be read")
     );
-    assert!(data.causes("")[0].ends_with("-o schema_registry=URL or -o schemas=DIR says where they are"));
+    assert!(data.causes("")[0].ends_with("set -o schema_registry=URL or -o schemas=DIR"));
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_wrong_folder_or_rule_is_refused_with_file_and_place() {
         ("schemas=none", "none: No such file or directory"),
         (
             "value_schema=order.avsc",
-            "value_schema=order.avsc: it is looked up in -o schemas=DIR, which is not set",
+            "value_schema=order.avsc: no file has this path; -o schemas=DIR is not set",
         ),
         ("schemas=s,key_schema=Order", "no type with this full name; did you mean shop.Order?"),
         ("schemas=s,value_schema=comma.avsc", "s/comma.avsc: trailing comma at line 3 column 1"),
@@ -181,9 +181,9 @@ fn a_wrong_folder_or_rule_is_refused_with_file_and_place() {
         ("schemas=s,value_schema=wide.avsc", "s/wide.avsc: the text is UTF-16"),
         ("schemas=s,value_schema=syntax.proto", "s/syntax.proto, line 2: expected '='"),
         ("schemas=s,value_schema=import.proto", "these imports were not found: lost.proto"),
-        ("schemas=s,value_schema=circle.proto", "the imports form a circle"),
+        ("schemas=s,value_schema=circle.proto", "the imports form a cycle"),
         ("schemas=s,value_schema=edition.proto", "editions are not supported"),
-        ("schemas=s,value_schema=text.desc", "s/text.desc: this is no descriptor set"),
+        ("schemas=s,value_schema=text.desc", "s/text.desc: this is not a Protobuf descriptor set"),
     ] {
         let said = data.failure(&format!("cat -o {options} data t/0/log"));
         assert!(said.contains(cause), "{options}: {said}");

@@ -174,7 +174,7 @@ fn an_outage_fails_decoded_files_and_leaves_the_others() {
     for (outage, cause) in [
         (503, "HTTP status 503"),
         (401, "check basic.auth.user.info"),
-        (200, "the answer is no schema"),
+        (200, "the response is not a schema"),
         (0, "there was no answer in time"),
     ] {
         *registry.state() = State { outage: Some(outage), ..State::default() };

@@ -125,7 +125,7 @@ fn java_reads_restored_values_from_a_registry_whose_ids_were_taken() {
     for (words, cause) in [
         ("'*content*'", "which means another schema in the destination. --register-schemas"),
         ("keyed --register-schemas", "in the registry's IMPORT mode"),
-        ("avro-header --register-schemas", "global ids are not rewritten"),
+        ("avro-header --register-schemas", "global ids can't be rewritten"),
     ] {
         let said = data.failure(&format!("{restore} {words} >&2"));
         assert!(said.contains(cause) && said.contains("nothing is changed"), "{said}");

@@ -66,7 +66,7 @@ fn each_kind_of_input_obeys_the_options() {
 fn input_without_its_type_is_stored_with_one_warning() {
     for (arguments, line, expected, warning) in [
         ("-o key=long --key x data t", "a", "78=61", "a key is stored as it is, not as long"),
-        ("-o key=long data t/0.jsonl", r#"{"key":"42"}"#, "3432=-", "key_json takes a value"),
+        ("-o key=long data t/0.jsonl", r#"{"key":"42"}"#, "3432=-", "put a typed value into key_json"),
         ("-o value=hex data t/0.tsv", "k\tx", "6b=78", "`x` is not hex"),
         ("-o value=protobuf-raw data t", "{}", "-=7b7d", "can't be encoded"),
         ("-o value_schema=1 data t", "x", "-=78", "not as value_schema=1: it is not JSON"),
@@ -172,7 +172,7 @@ fn a_record_unlike_those_of_the_topic_gets_a_warning() {
         ("-o schemas_topic= data t/1.jsonl", r#"{"value_json":1}"#, "values have the schema 1"),
         ("--tombstone --key 1 data t/1", "", "-o key_schema=latest"),
         ("-o key_schema=latest --tombstone --key '{\"id\":1}' data t/1", "", "also has keys with 3"),
-        ("-o schemas=s,value_schema=m.proto data t/1", "{}", "the new ones name none"),
+        ("-o schemas=s,value_schema=m.proto data t/1", "{}", "the new ones get no schema id"),
     ] {
         let data = with_records([ShownRecord { key: Some(hex("00 00000003 02")), ..order(1) }]);
         let versions = [("t-value", 1, 1, ORDER), ("t-key", 1, 3, &key_schema), ("t-key", 2, 4, &key_schema)];

@@ -139,7 +139,7 @@ fn the_user_can_name_the_schema_where_no_subject_does() {
         assert_eq!(quiet(&data, &format!("cat --decoded -o reader_schema={name} data t")), RESOLVED);
     }
     let said = data.failure(&format!("cat {LATEST} --where '.value.id == 0' data t"));
-    assert!(said.contains("no place has the subject t-value"), "{said}");
+    assert!(said.contains("the subject t-value was not found"), "{said}");
     assert!(data.failure("cat -o reader_schema=newest data t").contains("the usual value is latest"));
 }
 

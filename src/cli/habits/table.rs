@@ -135,7 +135,7 @@ pub(super) const HABITS: &[Habit] = &[
     ("append", "-l --file", ANY, Input("cat")),
     ("append", "--null-value", NO_VALUE, Flags("--tombstone")),
     ("append", "-Z", NO_VALUE, Advice("`topicfs append --tombstone --key KEY SOURCE TOPIC` deletes a key")),
-    ("append", "--input-format --json", NO_VALUE, Advice("--input json takes values, and TOPIC/append.jsonl whole records")),
+    ("append", "--input-format --json", NO_VALUE, Advice("--input json takes values, and --input jsonl whole records")),
 
     ("topics groups", "--list --describe --all-groups --all-topics --reset-offsets --dry-run", NO_VALUE, Flags("")),
     ("topics", "-p --print-partitions", NO_VALUE, Flags("")),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `schema` | parses schemas into a table of types |
 //! | `read`, `write` | bytes to JSON, and back |
+//! | `loose` | invalid defaults that Java reads |
 //! | `canonical` | the fingerprint and the shapes of a schema |
 //! | `resolution`, `convert` | the steps from a writer's schema to a reader's; their result for one value |
 //! | `columns`, `cells` | the type of a schema in a table; a value for such a column |
@@ -14,6 +15,7 @@ mod cells;
 mod columns;
 pub(super) mod container;
 mod convert;
+mod loose;
 mod read;
 mod resolution;
 mod schema;

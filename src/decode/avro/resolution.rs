@@ -2,7 +2,7 @@
 //!
 //! Types that don't match give a step that fails. So only the values that have such a type are refused, as in Java.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use crate::decode::avro::schema::{Field, Schema, Type, TypeIndex, short};
 use crate::decode::changes::{Change, Changes, Link, Node};
@@ -194,11 +194,11 @@ impl Planner<'_> {
     }
 
     fn record(&mut self, written: &[Field], wanted: &[Field]) -> Step {
-        let places = places_of(written, wanted);
+        let places = places_in_java(written, wanted).unwrap_or_else(|| places_of(written, wanted));
         let mut missing = BTreeMap::from_iter(wanted.iter().enumerate());
         places.iter().flatten().for_each(|place| _ = missing.remove(place));
         let default = |(place, field): (usize, &Field)| {
-            let is_null = field.default.as_deref() == Some("null");
+            let is_null = field.default.as_deref() == Some("null") && self.reader.is_nullable(field.of);
             let origin = Origin::Default { bytes: self.reader.encode_default(field), is_null };
             Member { name: field.name.clone(), place: Some(place), origin }
         };
@@ -220,6 +220,21 @@ impl Planner<'_> {
         let is_in_order = members.iter().filter_map(|member| member.place).is_sorted();
         Step::Record { members, is_in_order }
     }
+}
+
+/// Like [`places_of`], but an alias wins over a name. `None` if Java fails, since a wanted field gets two values or none.
+/// Also if a renamed field's new name is another's alias: Java then renames it twice, against the specification.
+fn places_in_java(written: &[Field], wanted: &[Field]) -> Option<Vec<Option<usize>>> {
+    let names = wanted.iter().zip(0..).map(|(field, place)| (&field.name, place));
+    let aliases =
+        wanted.iter().zip(0..).flat_map(|(field, place)| field.aliases.iter().zip(std::iter::repeat(place)));
+    let by_name: HashMap<_, usize> = names.chain(aliases).collect();
+    let places = Vec::from_iter(written.iter().map(|field| by_name.get(&field.name).copied()));
+    let mut filled = HashSet::new();
+    let is_possible = places.iter().flatten().all(|place| filled.insert(*place))
+        && wanted.iter().enumerate().all(|(place, field)| field.default.is_some() || filled.contains(&place));
+    let is_final = |place: &usize| by_name.get(&wanted[*place].name) == Some(place);
+    (is_possible && places.iter().flatten().all(is_final)).then_some(places)
 }
 
 /// Returns for each written field its index among the wanted ones. A name wins over an alias.

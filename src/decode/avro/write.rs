@@ -2,17 +2,21 @@
 //!
 //! Plain JSON doesn't name the branch of a union, which belongs to the value. An exported value that fits several branches is refused, so
 //! an edit never changes the branch. A new value takes the first one with a warning, unless they are records.
+//!
+//! Other tools spell some values in ways that mean something else here. Those keep our meaning, and get a warning.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::decode::avro::schema::{Field, Schema, Type, TypeIndex};
+use crate::decode::avro::loose::corrected_default;
+use crate::decode::avro::schema::{Field, Schema, Type, TypeIndex, short};
 use crate::decode::decimal::Decimal;
 use crate::decode::fault::{Fault, MAX_DEPTH, Misfit};
 use crate::decode::logical::Logical;
 use crate::decode::style::{AvroJson, Provenance, Style, Writing, Written};
 use crate::decode::tree::{Json, by_name};
 use crate::decode::varint;
+use crate::decode::warnings::Concern;
 
 /// The most values that are tried for each byte of JSON. Unions of similar records can take exponential time, and so can defaults.
 const STEPS_PER_BYTE: usize = 64;
@@ -21,14 +25,28 @@ const FREE_STEPS: usize = 100_000;
 impl Schema {
     pub(in crate::decode) fn encode(&self, json: &str, writing: Writing<'_>) -> Result<Written, Misfit> {
         let Writing { style, provenance, .. } = writing;
+        self.encode_in(json, style, provenance).map_err(|mut misfit| {
+            let tagged = Style { avro_json: AvroJson::Tagged, ..style };
+            let may_be_of_tool = style != tagged && provenance != Provenance::Export && !misfit.is_ambiguous;
+            if may_be_of_tool && self.encode_in(json, tagged, provenance).is_ok() {
+                misfit.cause +=
+                    "; if this JSON comes from kafkactl or a console consumer, add -o avro_json=tagged";
+            }
+            misfit
+        })
+    }
+
+    fn encode_in(&self, json: &str, style: Style, provenance: Provenance) -> Result<Written, Misfit> {
         let mut payload = Vec::new();
         let mut writer = Writer { style, provenance: Some(provenance), ..self.writer(json, &mut payload) };
         let written = writer.value(self.root, &Json::parse(json)?, 0);
         if writer.steps_left == 0 {
-            return Err(Misfit::ambiguous("its unions are too ambiguous; use avro_json=tagged"));
+            return Err(Misfit::ambiguous(
+                "the JSON fits too many branches of its unions; name each branch, and add -o avro_json=tagged",
+            ));
         }
-        let choice = writer.choice;
-        written.map(|()| Written { of_type: Vec::new(), payload, choice })
+        let doubts = writer.doubts;
+        written.map(|()| Written { of_type: Vec::new(), payload, doubts })
     }
 
     /// Returns the bytes that stand for a field which a record lacks.
@@ -39,6 +57,27 @@ impl Schema {
         Ok(bytes)
     }
 
+    pub(super) fn is_nullable(&self, of: TypeIndex) -> bool {
+        match self.get(of) {
+            Type::Union(branches) => branches.iter().any(|branch| matches!(self.get(*branch), Type::Null)),
+            other => matches!(other, Type::Null),
+        }
+    }
+
+    /// Returns the only branch that `{"TAG": VALUE}` names, and the value. `tag_of` gets the full name of a branch.
+    fn tagged_branch<'a>(
+        &self,
+        branches: &[TypeIndex],
+        json: &'a Json<'a>,
+        tag_of: fn(&str) -> &str,
+    ) -> Option<(usize, &'a Json<'a>)> {
+        let Json::Object(members) = json else { return None };
+        let [(tag, value)] = &**members else { return None };
+        let mut named = branches.iter().enumerate().filter(|(_, of)| tag_of(self.get(**of).name()) == tag);
+        let (index, first) = named.next()?;
+        named.all(|(_, other)| self.get(*other).name() == self.get(*first).name()).then_some((index, value))
+    }
+
     fn writer<'a>(&'a self, json: &str, out: &'a mut Vec<u8>) -> Writer<'a> {
         let steps_left = FREE_STEPS.saturating_add(json.len().saturating_mul(STEPS_PER_BYTE));
         Writer {
@@ -46,7 +85,7 @@ impl Schema {
             style: Style::default(),
             provenance: None,
             fit: Fit::Exact,
-            choice: None,
+            doubts: Vec::new(),
             steps_left,
             out,
         }
@@ -60,7 +99,7 @@ struct Writer<'a> {
     provenance: Option<Provenance>,
     /// The worst fit of the values in the current branch of a union.
     fit: Fit,
-    choice: Option<String>,
+    doubts: Vec<(Concern, String)>,
     steps_left: usize,
     out: &'a mut Vec<u8>,
 }
@@ -74,13 +113,15 @@ enum Fit {
     Respelled,
     /// The reader would show something else.
     Guessed,
+    /// The value is a default that the specification doesn't allow, but Java reads.
+    Corrected,
 }
 
 /// A branch of a union that a value fits.
 struct Fitting {
     of: TypeIndex,
     fit: Fit,
-    choice: Option<String>,
+    doubts: Vec<(Concern, String)>,
     bytes: Vec<u8>,
 }
 
@@ -90,7 +131,10 @@ impl Writer<'_> {
         if depth > MAX_DEPTH || self.steps_left == 0 {
             return Err(Misfit::new(Fault::Depth));
         }
-        match (self.schema.get(index), json) {
+        let of = self.schema.get(index);
+        let corrected = if self.provenance.is_none() { corrected_default(of, json) } else { None };
+        let json = corrected.as_ref().inspect(|_| self.note(Fit::Corrected)).unwrap_or(json);
+        match (of, json) {
             (Type::Union(branches), _) => self.union(branches, json, depth),
             (Type::Record { is_decimal: true, .. }, Json::Text(text)) if self.style.is_readable => {
                 self.decimal(text).ok_or_else(|| unexpected("a decimal", json))
@@ -177,7 +221,7 @@ impl Writer<'_> {
     }
 
     fn bytes(&mut self, logical: Option<Logical>, json: &Json<'_>, len: Option<usize>) -> Option<Vec<u8>> {
-        match (logical, json) {
+        let bytes = match (logical, json) {
             (Some(logical), Json::Text(text)) => logical.parse_bytes(text, len).or_else(|| {
                 // A decimal without bytes has no digits, so the reader shows it as empty Base64.
                 text.is_empty().then(Vec::new)
@@ -186,9 +230,35 @@ impl Writer<'_> {
                 logical.parse_bytes(text, len).inspect(|_| self.note(Fit::Guessed))
             }
             (None, Json::Text(text)) if self.style.avro_json == AvroJson::Plain => STANDARD.decode(text).ok(),
-            (None, Json::Text(text)) => text.chars().map(|letter| u8::try_from(letter).ok()).collect(),
+            (None, Json::Text(text)) => latin1(text),
             _ => None,
+        }?;
+        if let Some(other) = json.as_text().and_then(|text| self.meaning_in_tool(logical, text, len)) {
+            let own = logical.map_or("Base64", |_| "the value that it spells");
+            let text = format!(
+                "{json} is read as {own}, but in kafkactl's JSON it means {other}; for that meaning, add -o avro_json=tagged"
+            );
+            self.doubts.push((Concern::Spelling, text));
         }
+        Some(bytes)
+    }
+
+    /// Describes the value that `text` has if each letter is a byte, and if a tool may have written it that way.
+    fn meaning_in_tool(&self, logical: Option<Logical>, text: &str, len: Option<usize>) -> Option<String> {
+        let is_suspect = match (self.provenance?, logical) {
+            (Provenance::Tool, _) => self.style.avro_json == AvroJson::Plain && !text.is_empty(),
+            // Our own JSON and most people's have a point. A decimal's bytes hardly ever spell a number with one.
+            (Provenance::New, Some(Logical::Decimal { scale: 1.., .. })) => !text.contains('.'),
+            _ => false,
+        };
+        let bytes =
+            is_suspect.then(|| latin1(text))?.filter(|bytes| len.is_none_or(|len| len == bytes.len()))?;
+        let Some(logical) = logical else { return Some("one byte for each letter".to_owned()) };
+        let mut shown = Vec::new();
+        logical.push_bytes(&bytes, self.style.numbers, &mut shown)?;
+        let shown = String::from_utf8(shown).ok()?.replace('"', "");
+        // A decimal with too many digits can't be meant.
+        logical.parse_bytes(&shown, len).map(|_| shown)
     }
 
     fn decimal(&mut self, text: &str) -> Option<()> {
@@ -233,7 +303,10 @@ impl Writer<'_> {
         fields.iter().zip(values).try_for_each(|(field, value)| {
             let written = match (value, &field.default) {
                 (Some(value), _) => self.value(field.of, value, depth),
-                (None, Some(default)) => self.default(field.of, default, depth),
+                (None, Some(default)) => self.default(field, default, depth),
+                (None, None) if self.provenance.is_some() && self.schema.is_nullable(field.of) => Err(Misfit::new(
+                    "it is missing, and has no default; kafbat UI leaves nulls out, so add the field as null, or use `topicfs copy`",
+                )),
                 (None, None) => Err(Misfit::new("it is missing, and has no default")),
             };
             written.map_err(|misfit| misfit.in_member(&field.name))
@@ -241,33 +314,41 @@ impl Writer<'_> {
     }
 
     /// A default is tagged JSON, except that its unions have no tag.
-    fn default(&mut self, of: TypeIndex, default: &str, depth: usize) -> Result<(), Misfit> {
-        self.note(Fit::Guessed);
-        let outer = (self.style, self.provenance.take());
+    fn default(&mut self, field: &Field, default: &str, depth: usize) -> Result<(), Misfit> {
+        let Field { name, of, .. } = field;
+        let may_be_of_tool = matches!(self.provenance, Some(Provenance::New | Provenance::Tool));
+        if may_be_of_tool && default != "null" && self.schema.is_nullable(*of) {
+            let text = format!(
+                "the missing field `{name}` gets its default {default:.40}, but kafbat UI leaves out fields that are null; \
+                 add the field to the JSON, or use `topicfs copy`"
+            );
+            self.doubts.push((Concern::Default, text));
+        }
+        let outer = (self.style, self.provenance.take(), self.fit.max(Fit::Guessed));
         self.style.avro_json = AvroJson::Tagged;
-        let written = Json::parse(default).and_then(|json| self.value(of, &json, depth));
-        (self.style, self.provenance) = outer;
+        let written = Json::parse(default).and_then(|json| self.value(*of, &json, depth));
+        (self.style, self.provenance, self.fit) = outer;
         written.map_err(|_| Misfit::new("it is missing, and its default doesn't fit its type"))
     }
 
     /// Both forms accept values with and without a tag. In the plain form, a tag counts only if no branch fits exactly without it.
+    /// A tag without its namespace, as kafbat UI writes it, counts only if nothing else fits.
     fn union(&mut self, branches: &[TypeIndex], json: &Json<'_>, depth: usize) -> Result<(), Misfit> {
         let schema = self.schema;
-        let tagged = match json {
-            Json::Object(members) if members.len() == 1 => members.first().and_then(|(tag, value)| {
-                Some((branches.iter().position(|of| schema.get(*of).name() == tag)?, value))
-            }),
-            _ => None,
-        };
+        let is_default = self.provenance.is_none();
+        let tagged = schema.tagged_branch(branches, json, |name| name);
         let (mut fitting, mut misfits) = (Vec::new(), Vec::new());
-        if tagged.is_none() || self.style.avro_json == AvroJson::Plain {
+        if tagged.is_none() || self.style.avro_json == AvroJson::Plain || is_default {
             for index in 0..branches.len() {
                 self.try_branch(branches, index, json, depth)
                     .map_or_else(|misfit| misfits.push(misfit), |one| fitting.push(one));
             }
         }
+        let good_enough = if is_default { Fit::Guessed } else { Fit::Exact };
+        let tagged =
+            tagged.or_else(|| fitting.is_empty().then(|| schema.tagged_branch(branches, json, short))?);
         if let Some((index, value)) =
-            tagged.filter(|_| fitting.iter().all(|one: &Fitting| one.fit != Fit::Exact))
+            tagged.filter(|_| fitting.iter().all(|one: &Fitting| one.fit > good_enough))
         {
             self.try_branch(branches, index, value, depth)
                 .map_or_else(|misfit| misfits.push(misfit), |one| fitting = vec![one]);
@@ -275,9 +356,7 @@ impl Writer<'_> {
         if let Some(index) = misfits.iter().position(|misfit| misfit.is_ambiguous) {
             return Err(misfits.swap_remove(index));
         }
-        if self.provenance.is_some() {
-            fitting.sort_by_key(|one| one.fit);
-        }
+        fitting.sort_by_key(|one| one.fit.max(good_enough));
         let Some((best, others)) = fitting.split_first_mut() else {
             let deepest = misfits.into_iter().rev().max_by_key(|misfit| misfit.path.len());
             let names: Vec<_> = branches.iter().map(|of| self.describe(schema.get(*of))).collect();
@@ -286,7 +365,8 @@ impl Writer<'_> {
                 .unwrap_or_else(|| unexpected(&names.join(" or "), json)));
         };
         let choice = self.check_rivals(best, others, json)?;
-        self.choice = self.choice.take().or(choice).or(best.choice.take());
+        self.doubts.extend(choice.map(|text| (Concern::Choice, text)));
+        self.doubts.append(&mut best.doubts);
         self.note(best.fit);
         self.out.append(&mut best.bytes);
         Ok(())
@@ -301,15 +381,23 @@ impl Writer<'_> {
     ) -> Result<Fitting, Misfit> {
         let (start, of) = (self.out.len(), branches[index]);
         // Most unions are a type or null, and a message for each null would take longer than encoding it.
-        if matches!(self.schema.get(of), Type::Null) != matches!(json, Json::Null) {
+        let is_null = matches!(json, Json::Null);
+        let may_be_corrected =
+            || self.provenance.is_none() && corrected_default(self.schema.get(of), json).is_some();
+        if matches!(self.schema.get(of), Type::Null) != is_null && !may_be_corrected() {
             return Err(Misfit::new(""));
         }
-        let outer = (std::mem::replace(&mut self.fit, Fit::Exact), self.choice.take());
+        let outer_fit = std::mem::replace(&mut self.fit, Fit::Exact);
+        let outer_doubts = self.doubts.len();
         varint::push_index(index, self.out);
         let written = self.value(of, json, depth);
-        let fitting =
-            Fitting { of, fit: self.fit, choice: self.choice.take(), bytes: self.out.split_off(start) };
-        (self.fit, self.choice) = outer;
+        let fit = std::mem::replace(&mut self.fit, outer_fit);
+        let fitting = Fitting {
+            of,
+            fit,
+            doubts: self.doubts.split_off(outer_doubts),
+            bytes: self.out.split_off(start),
+        };
         written.map(|()| fitting)
     }
 
@@ -350,6 +438,10 @@ impl Writer<'_> {
             _ => of.name().to_owned(),
         }
     }
+}
+
+fn latin1(text: &str) -> Option<Vec<u8>> {
+    text.chars().map(|letter| u8::try_from(letter).ok()).collect()
 }
 
 fn unexpected(expected: &str, json: &Json<'_>) -> Misfit {

@@ -108,7 +108,9 @@ impl ColumnType {
     pub(crate) fn check(&self) -> Result<(), Misfit> {
         match self {
             Self::Decimal { precision, scale } if !(*scale.max(&1)..=MAX_DIGITS).contains(precision) => {
-                Err(Misfit::new(format!("a decimal has 1 to {MAX_DIGITS} digits, and no larger scale")))
+                Err(Misfit::new(format!(
+                    "a decimal's precision must be from 1 to {MAX_DIGITS}, and at least its scale"
+                )))
             }
             Self::List(items) => items.check(),
             Self::Map(keys, _) if matches!(**keys, Self::List(_) | Self::Map(..) | Self::Struct(_)) => {

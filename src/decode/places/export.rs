@@ -96,7 +96,7 @@ impl Export {
             && self.id_in_prefix.is_none()
             && matches!(id.kind, IdKind::Registry | IdKind::Global);
         if is_open && self.versions.iter().any(is_rival) {
-            let doubt = "it may be a global id or a content id; apicurio.registry.use-id in the client's file of the backup says which";
+            let doubt = "the id may be a global id or a content id; set apicurio.registry.use-id in the client configuration when you take a backup";
             definition.doubts.push(doubt.to_owned());
         }
         Ok(definition)

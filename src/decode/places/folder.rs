@@ -86,6 +86,27 @@ impl Folder {
         })
     }
 
+    /// Returns a folder that has only this file of `directory`.
+    pub(super) fn of_file(directory: &Path, name: &str) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            files: [name.to_owned()].into(),
+            by_name: BTreeMap::new(),
+            by_type: OnceLock::new(),
+            by_fingerprint: OnceLock::new(),
+        }
+    }
+
+    /// Returns the name that a file has within this folder.
+    pub(super) fn name_of(&self, path: &Path) -> Option<&str> {
+        self.files.get(path.strip_prefix(&self.directory).ok()?.to_str()?).map(String::as_str)
+    }
+
+    /// Whether a rule with this name means a file or a type in this folder.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        !matches!(self.named(name), Err(Miss::Unknown(_)))
+    }
+
     pub(super) fn file_with_stem(&self, stem: &str) -> Option<&str> {
         self.files_with_stem(stem).next().map(String::as_str)
     }

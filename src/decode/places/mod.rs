@@ -22,6 +22,7 @@ mod rivals;
 mod topic;
 mod version;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::decode::ids::{IdKind, Part, SchemaId};
@@ -126,9 +127,9 @@ impl Places {
         let has_topic = kind != IdKind::Glue && !is_of_apicurio && self.topic.exists();
         let in_topic = || has_topic.then(|| with_doubt(self.topic.find(question)));
         let nowhere = match kind {
-            IdKind::Glue => "Glue's schemas are only read from a folder, see -o schemas=DIR",
+            IdKind::Glue => "topicfs reads AWS Glue's schemas only from a folder; set -o schemas=DIR",
             _ => {
-                "there is no topic of schemas that you may read; -o schema_registry=URL or -o schemas=DIR says where they are"
+                "no schema registry is set, and there is no readable schemas topic; set -o schema_registry=URL or -o schemas=DIR"
             }
         };
         Schema::new(&first_answer(&[first, &in_backup, &in_registry, &in_topic], nowhere)?)
@@ -146,7 +147,8 @@ impl Places {
         // A copy of the topic may be old, so it doesn't stand in for a registry.
         let in_topic =
             || (self.registry.is_none() && self.topic.exists()).then(|| self.topic.latest(question));
-        let nowhere = "there is no topic of schemas that you may read; -o schema_registry=URL says where the registry is";
+        let nowhere =
+            "no schema registry is set, and there is no readable schemas topic; set -o schema_registry=URL";
         first_answer(&[&in_backup, &in_registry, &in_topic], nowhere).map_err(|miss| match miss {
             Miss::Unknown(cause) => Miss::Unknown(format!("the subject {}: {cause}", question.subject)),
             other => other,
@@ -175,20 +177,43 @@ impl Places {
         &self,
         find: impl FnOnce(&Folder) -> Result<Definition, Miss>,
     ) -> Result<Arc<Schema>, Miss> {
-        let folder = self
-            .folder()
-            .ok_or_else(|| Miss::Unknown("it is looked up in -o schemas=DIR, which is not set".into()))?;
+        let folder = self.folder().ok_or_else(|| {
+            Miss::Unknown("-o schemas=DIR is not set, so there is no folder to search".into())
+        })?;
         Schema::new(&find(folder?)?).map_err(Miss::Unusable)
+    }
+
+    /// Compiles the file at an absolute path. Its imports come from the folder if that contains it, or else from its own directory.
+    pub(super) fn find_file(&self, path: &str) -> Result<Arc<Schema>, Miss> {
+        let (directory, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
+        let compile = |folder: &Folder, name| Schema::new(&folder.named(name)?).map_err(Miss::Unusable);
+        if let Some(Ok(folder)) = &self.folder
+            && let Some(name) = folder.name_of(Path::new(path))
+        {
+            return compile(folder, name);
+        }
+        // The directory may be huge or partly unreadable, so it is listed only for a file that needs others.
+        compile(&Folder::of_file(Path::new(directory), name), name)
+            .or_else(|miss| compile(&Folder::open(Path::new(directory)).map_err(|_| miss)?, name))
     }
 
     /// Checks a rule before any record is read. An id or a subject is not looked up, since a registry may be down for a while.
     pub(crate) fn check_rule(&self, name: &str) -> Result<(), String> {
-        match Rule::parse("", Part::Value, name).target {
+        let rule = Rule::parse("", Part::Value, name);
+        match &rule.target {
             Target::Subject(subject) if subject.is_empty() => Err("expected subject:NAME".to_owned()),
             Target::Id(_) | Target::Subject(_) => Ok(()),
-            Target::InFolder | Target::OfTopic => {
-                self.find_in_folder(|folder| folder.named(name)).map(drop).map_err(|miss| miss.to_string())
+            _ if rule.is_path() && !is_file_name(name) => {
+                Err(format!("the name of a schema's file must end in one of {}", EXTENSIONS.join(" ")))
             }
+            _ if rule.is_path() && !Path::new(name).is_file() => Err("no file has this path".to_owned()),
+            _ if rule.is_path() => self.find_file(name).map(drop).map_err(|miss| miss.to_string()),
+            Target::InFolder | Target::OfTopic => match self.find_in_folder(|folder| folder.named(name)) {
+                Err(Miss::Unknown(cause)) if is_file_name(name) => {
+                    Err(format!("no file has this path; {cause}"))
+                }
+                found => found.map(drop).map_err(|miss| miss.to_string()),
+            },
         }
     }
 
@@ -200,6 +225,11 @@ impl Places {
     fn folder(&self) -> Option<Result<&Folder, Miss>> {
         Some(self.folder.as_ref()?.as_ref().map_err(|cause| Miss::Failed(cause.clone())))
     }
+}
+
+/// Whether a name has the extension of a schema's file.
+pub(crate) fn is_file_name(name: &str) -> bool {
+    EXTENSIONS.iter().any(|extension| name.ends_with(extension))
 }
 
 /// `nowhere` is the cause if there is no place.

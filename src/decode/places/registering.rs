@@ -52,7 +52,7 @@ impl<'a> Registration<'a> {
     ) -> Result<Vec<Option<u64>>, String> {
         if ids.iter().any(|id| self.registry.is_global(id.kind)) {
             return Err(
-                "Apicurio's global ids are not rewritten; its own export and import keep them".to_owned()
+                "Apicurio's global ids can't be rewritten; use Apicurio's own export and import, which keep them".to_owned()
             );
         }
         let used = ids
@@ -92,7 +92,7 @@ impl<'a> Registration<'a> {
             self.source.of_subject(old).filter(|version| version.deleted != Some(true)).collect();
         current.sort_by_key(|version| version.version);
         if current.len() > 1 && current.iter().any(|version| version.deleted.is_none()) {
-            self.remark(format!("the source doesn't tell which versions of {old} were withdrawn; check the latest one of {new}"));
+            self.remark(format!("the source doesn't record which versions of {old} were soft-deleted; check the latest version of {new}"));
         }
         used.retain(|version| self.is_withdrawn(version) && self.home(new, version) == new);
         used.sort_by_key(|version| version.version);
@@ -182,7 +182,7 @@ impl<'a> Registration<'a> {
         subject
             .find(schema)?
             .map(Some)
-            .ok_or_else(|| format!("{name} doesn't show the schema that it has just taken"))
+            .ok_or_else(|| format!("the subject {name} doesn't list the schema that was just registered"))
     }
 
     /// Whether the destination's subject has only schemas of the source's. Otherwise its level protects other people's consumers.

@@ -185,7 +185,7 @@ impl Asking<'_> {
     fn for_each_version(&self, mut visit: impl FnMut(Version)) -> Result<(), Miss> {
         let too_many = || {
             Miss::Unknown(format!(
-                "{} has too many schemas to search them; -o schemas=DIR can have this one",
+                "{} has too many schemas to search them; put this one into a folder, and set -o schemas=DIR",
                 self.registry
             ))
         };
@@ -243,8 +243,8 @@ impl Asking<'_> {
         let has_rival = versions.iter().any(|version| is_id(&version[other]) && !is_id(&version[own]));
         Ok(has_rival.then(|| {
             format!(
-                "it is taken for a {own}, but is also the {other} of a version of {subject}; apicurio.registry.use-id in the client's \
-                 file says which one the producers write"
+                "the id is read as a {own}, but is also the {other} of a version of {subject}; set apicurio.registry.use-id in the client \
+                 configuration as the producers have it"
             )
         }))
     }
@@ -361,10 +361,10 @@ impl Asking<'_> {
             403 if is_doubtful => {
                 Miss::Unknown(format!("{registry} doesn't have it, or doesn't allow reading it"))
             }
-            200 => Miss::Failed(format!("{registry}: the answer is no schema")),
+            200 => Miss::Failed(format!("{registry}: the response is not a schema")),
             300..400 => Miss::Failed(format!("{registry}: HTTP status {status}; redirects are not followed")),
             401 => Miss::Failed(format!(
-                "{registry}: HTTP status 401; check basic.auth.user.info in the client's file"
+                "{registry}: HTTP status 401; check basic.auth.user.info in the client configuration"
             )),
             403 => Miss::Failed(format!("{registry}: HTTP status 403; this user may not read the schema")),
             _ => Miss::Failed(format!("{registry}: HTTP status {status}")),

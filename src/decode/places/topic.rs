@@ -90,7 +90,7 @@ impl SchemasTopic {
             index.read_on(&partition).map_err(|error| miss_of(&error))?;
             if index.has_unreadable {
                 return Err(Miss::Unusable(format!(
-                    "a part of {} can't be read, and may have a newer version; name an id",
+                    "a part of {} can't be read, and may have a newer version; pass a schema id instead",
                     self.name
                 )));
             }

@@ -58,7 +58,7 @@ fn parse_text(name: &str, text: &str) -> Result<FileDescriptorProto, String> {
 
 /// Splits a descriptor set into the names of its files and texts that [`parse`] reads. The last file imports the others.
 pub(in crate::decode) fn files_of_set(bytes: &[u8]) -> Result<Vec<(String, String)>, String> {
-    let set = FileDescriptorSet::decode(bytes).map_err(|_| "this is no descriptor set")?;
+    let set = FileDescriptorSet::decode(bytes).map_err(|_| "this is not a Protobuf descriptor set")?;
     Ok(set.file.iter().map(|file| (file.name().to_owned(), STANDARD.encode(file.encode_to_vec()))).collect())
 }
 
@@ -151,7 +151,7 @@ impl Compiler<'_> {
     fn add(&mut self, mut file: FileDescriptorProto, depth: usize) -> Result<(), String> {
         if depth > MAX_IMPORT_DEPTH {
             return Err(format!(
-                "{}: the imports form a circle, or a chain of over {MAX_IMPORT_DEPTH}",
+                "{}: the imports form a cycle, or a chain of over {MAX_IMPORT_DEPTH} files",
                 file.name()
             ));
         }

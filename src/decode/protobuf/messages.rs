@@ -15,6 +15,7 @@ use crate::decode::protobuf::types::Types;
 use crate::decode::style::{Context, FindType, Writing, Written};
 use crate::decode::tree::Json;
 use crate::decode::varint;
+use crate::decode::warnings::Concern;
 
 /// The message types of one file, with its imports.
 #[derive(Debug)]
@@ -97,7 +98,7 @@ impl Messages {
         let index = reader
             .types
             .index_of(name)
-            .ok_or_else(|| Misfit::new(format!("the reader has no message {name}")))?;
+            .ok_or_else(|| Misfit::new(format!("the reader's schema has no message {name}")))?;
         let mut fields =
             print::push(&reader.types, index, payload, Context { on_unknown: &|_| {}, ..context }, out)?;
         // A field that the reader has removed is no loss. One that the writer lacks too shows a wrong schema.
@@ -196,7 +197,7 @@ impl Messages {
         let candidates = match (fixed, named.transpose()?) {
             (Some(fixed), Some(named)) if fixed != named => {
                 return Err(Misfit::new(format!(
-                    "the header or the rule names the message {}",
+                    "a header or the schema option names the message {}",
                     fixed.full_name()
                 )));
             }
@@ -219,7 +220,8 @@ impl Messages {
             let [first, second] = [message, rival].map(MessageDescriptor::full_name);
             format!("the JSON fits the messages {first} and {second}, and is stored as the first; key_message or value_message names another")
         });
-        Ok(Written { of_type: self.name_bytes(layout, message), payload, choice })
+        let doubts = Vec::from_iter(choice.map(|text| (Concern::Choice, text)));
+        Ok(Written { of_type: self.name_bytes(layout, message), payload, doubts })
     }
 
     /// Returns the names of the messages that records may have.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::entry::{DAMAGE, Entry, FRAMED, MISFITS};
+use super::entry::{DAMAGE, ENVELOPED, Entry, FRAMED, MISFITS};
 use super::hash::hash;
 use super::keying::{Keying, Misfits};
 use crate::format::batch::{Batch, Decoder, Limits};
@@ -55,17 +55,21 @@ impl EntryCollector {
         let Ok(records) = batch.readable_records(decoder, limits) else { return Ok(false) };
         let mut known_position = None;
         let mut framed = None;
+        let mut enveloped = None;
         for record in records {
             let Ok(record) = record else { return Ok(false) };
             let position = *known_position.get_or_insert_with(|| position_of(record.offset));
             let Some(key) = record.key else { continue };
             let entry = |hash| Entry::new(hash, record.offset, position);
             match keying {
-                Keying::Stored { may_be_framed, misfits } => {
+                Keying::Stored { may_be_framed, may_be_envelope, misfits } => {
                     self.entries.push(entry(hash(key)));
                     self.add_misfits(misfits(key), entry);
                     if may_be_framed(&record) {
                         framed = Some(entry(FRAMED));
+                    }
+                    if may_be_envelope(key) {
+                        enveloped = Some(entry(ENVELOPED));
                     }
                 }
                 Keying::Shown(push_text) => {
@@ -76,7 +80,7 @@ impl EntryCollector {
                 }
             }
         }
-        self.entries.extend(framed);
+        self.entries.extend(framed.into_iter().chain(enveloped));
         Ok(true)
     }
 

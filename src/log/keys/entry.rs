@@ -24,8 +24,10 @@ pub(super) const DAMAGE: u64 = 0;
 pub(crate) const FRAMED: u64 = 1;
 /// The hashes of the entries that say that some key is not of a type, one for each bit of [`Misfits`](super::keying::Misfits).
 pub(crate) const MISFITS: Range<u64> = 2..10;
+/// The hash of the entries that say that a batch has keys which may be in Kafka Connect's JSON envelope.
+pub(crate) const ENVELOPED: u64 = MISFITS.end;
 /// Smaller hashes are not those of keys.
-pub(crate) const FIRST_KEY_HASH: u64 = MISFITS.end;
+pub(crate) const FIRST_KEY_HASH: u64 = ENVELOPED + 1;
 
 /// Bytes of an entry, in memory and in files.
 pub(super) const ENTRY_LEN: usize = 20;

@@ -11,8 +11,12 @@ type PushText = Box<dyn Fn(&Record<'_>, &mut Vec<u8>) -> io::Result<bool> + Send
 pub(crate) type Misfits = u8;
 
 pub(crate) enum Keying {
-    /// By the bytes of its key. The index also notes whether `may_be_framed` holds for any record, and the `misfits` of all keys.
-    Stored { may_be_framed: fn(&Record<'_>) -> bool, misfits: fn(&[u8]) -> Misfits },
+    /// By the bytes of its key. The index also notes where `may_be_framed` and `may_be_envelope` hold, and the `misfits` of all keys.
+    Stored {
+        may_be_framed: fn(&Record<'_>) -> bool,
+        may_be_envelope: fn(&[u8]) -> bool,
+        misfits: fn(&[u8]) -> Misfits,
+    },
     /// By a text that the caller makes of its key.
     Shown(PushText),
 }
@@ -20,7 +24,7 @@ pub(crate) enum Keying {
 /// Leaves it open for each key whether it names a schema, and which type it has.
 impl Default for Keying {
     fn default() -> Self {
-        Self::Stored { may_be_framed: |_| true, misfits: |_| Misfits::MAX }
+        Self::Stored { may_be_framed: |_| true, may_be_envelope: |_| false, misfits: |_| Misfits::MAX }
     }
 }
 

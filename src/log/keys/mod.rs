@@ -57,7 +57,7 @@ pub use batch::batch;
 pub(crate) use batch::batches;
 pub use entries::{Entries, index_error};
 pub use entry::Entry;
-pub(crate) use entry::{FIRST_KEY_HASH, FRAMED, MISFITS};
+pub(crate) use entry::{ENVELOPED, FIRST_KEY_HASH, FRAMED, MISFITS};
 pub(crate) use fetched::confirm_all;
 pub use index::{BuildOptions, KeyIndex};
 pub(crate) use keying::{Keying, Misfits};

@@ -74,7 +74,7 @@ pub(super) struct SavedSegment<'a> {
 
 impl<'a> SavedSegment<'a> {
     /// Changes with the format of an entry, and with the hash.
-    const KIND: &'static str = "keys4";
+    const KIND: &'static str = "keys5";
 
     /// `None` if the segment isn't fetched, or can't be recognised later.
     pub(super) fn new(cache: &'a Sidecars, segment: &Segment) -> Option<Self> {

@@ -11,7 +11,9 @@ use super::input::{self, Input};
 use super::program::Program;
 use super::syntax::FilterError;
 use super::variables::Variable;
-use crate::decode::{Effect, KeyTexts, Part, SchemaId, Schemas as _, is_gzip};
+use crate::decode::{
+    Effect, KeyTexts, Part, SchemaId, Schemas as _, is_gzip, may_be_envelope, payload_of_envelope,
+};
 use crate::format::record::Record;
 use crate::units::printable::counted;
 use crate::units::{Offset, TopicPartition};
@@ -61,6 +63,8 @@ pub(crate) struct Chooser<'a> {
     /// The schemas that keys have named so far, and the wanted key as each of them shows it.
     key_schemas: BTreeSet<SchemaId>,
     key_texts: Option<KeyTexts>,
+    /// The payloads of Kafka Connect's envelope that the wanted key stands for. Set at the first envelope.
+    payloads: Option<KeyTexts>,
     scratch: Vec<u8>,
 }
 
@@ -106,6 +110,7 @@ impl Condition {
             filter,
             key_schemas: BTreeSet::new(),
             key_texts: None,
+            payloads: None,
             scratch: Vec::new(),
         }
     }
@@ -223,7 +228,10 @@ impl Chooser<'_> {
     #[inline]
     pub(in crate::view) fn has_key(&mut self, record: &Record<'_>) -> bool {
         self.condition.key().is_none_or(|key| {
-            record.key == Some(key) || self.stores_number(record, key) || self.shows_key(record, key)
+            record.key == Some(key)
+                || self.stores_number(record, key)
+                || self.shows_key(record, key)
+                || record.key.is_some_and(|stored| may_be_envelope(stored) && self.has_payload(stored, key))
         })
     }
 
@@ -251,6 +259,15 @@ impl Chooser<'_> {
         let Some((number, key)) = self.condition.key_number.zip(record.key) else { return false };
         number.to_be_bytes().ends_with(key)
             && self.renderer.stored_keys(name).iter().any(|stored| stored == key)
+    }
+
+    fn has_payload(&mut self, stored: &[u8], name: &[u8]) -> bool {
+        let payloads = self.payloads.get_or_insert_with(|| {
+            let schemas = self.renderer.schemas.as_ref().filter(|_| self.renderer.may_name_payload(name));
+            schemas.map(|schemas| schemas.key_texts(name)).unwrap_or_default()
+        });
+        !payloads.is_empty()
+            && payload_of_envelope(stored).is_some_and(|own| payloads.iter().any(|text| **text == *own))
     }
 
     fn shows_key(&mut self, record: &Record<'_>, key: &[u8]) -> bool {

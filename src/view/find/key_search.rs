@@ -120,6 +120,7 @@ fn hashes_of(view: &PartitionView, name: &[u8]) -> Option<Vec<u64>> {
         Way::As(plain) => hashes.push(keys::MISFITS.zip(KEY_TYPES).find(|(_, own)| *own == plain)?.0),
         Way::IfPossible | Way::WithSchema => hashes.push(keys::FRAMED),
     }
+    hashes.extend(renderer.may_name_payload(name).then_some(keys::ENVELOPED));
     hashes.sort_unstable();
     hashes.dedup();
     Some(hashes)

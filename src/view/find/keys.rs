@@ -258,6 +258,12 @@ impl Snapshot {
         self.with_keys(Index::Stored, |_, entries| Ok(entries.has_framed_keys()?))
     }
 
+    pub(super) fn has_enveloped_keys(&self) -> Result<bool, ViewError> {
+        self.with_keys(Index::Stored, |_, entries| {
+            Ok(entries.first_from(keys::ENVELOPED, Offset(0))?.is_some())
+        })
+    }
+
     /// Builds the index of decoded keys, or adds new records to it.
     pub(crate) fn index_shown_keys(&self) -> Result<(), ViewError> {
         self.with_keys(Index::Shown, |_, _| Ok(()))

@@ -173,7 +173,7 @@ fn of_texts(line: &[u8], types: &LineTypes) -> Result<Parsed<'static>, String> {
     let timestamp = timestamp.map(|text| time("Timestamp", &text)).transpose()?;
     Ok(Parsed::of_texts(
         LineRecord { timestamp, key, value, headers, topic: None, partition },
-        Provenance::New,
+        Provenance::Tool,
     ))
 }
 

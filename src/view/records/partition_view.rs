@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::decode::{PlainType, SchemaId, may_have_framed_key};
+use crate::decode::{PlainType, SchemaId, may_be_envelope, may_have_framed_key};
 use crate::log::LogError;
 use crate::log::keys::{KeyIndex, Keying, Misfits};
 use crate::log::partition::Partition;
@@ -100,7 +100,7 @@ impl PartitionView {
 
     /// The index of keys. Creates it if needed.
     pub(in crate::view) fn keys(&self) -> &KeyIndex {
-        let keying = Keying::Stored { may_be_framed: may_have_framed_key, misfits };
+        let keying = Keying::Stored { may_be_framed: may_have_framed_key, may_be_envelope, misfits };
         self.keys.get_or_init(|| Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying)))
     }
 
@@ -109,7 +109,7 @@ impl PartitionView {
         self.shown_keys.get_or_init(|| {
             let renderer = self.renderer.clone();
             let keying = Keying::Shown(Box::new(move |record, out| {
-                renderer.prepare_key(record).map(|()| renderer.push_key_text(record, out))
+                renderer.prepare_key(record).map(|()| renderer.push_indexed_key(record, out))
             }));
             Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying))
         })

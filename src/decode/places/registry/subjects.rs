@@ -150,6 +150,9 @@ impl Subject<'_> {
     }
 
     fn refusal(&self, what: &str, status: u16) -> String {
-        format!("the destination's registry refuses {what} of {}: HTTP status {status}", self.name)
+        format!(
+            "the destination's registry has refused {what} for the subject {}: HTTP status {status}",
+            self.name
+        )
     }
 }
