@@ -39,7 +39,7 @@ def client_file(settings: Settings) -> ClientFile:
     variables = {}
     for index, (name, value) in enumerate({**_DEFAULTS, **settings}.items()):
         if not re.fullmatch(r"[\w.-]+", name):
-            raise ValueError(f"{name!r} is no setting of a client")
+            raise ValueError(f"{name!r} is not a client property")
         if isinstance(value, str | bytes | int | float | os.PathLike):
             variable = f"TOPICFS_CLIENT_{index}"
             variables[variable] = str(value).lower() if isinstance(value, int | float) else os.fsdecode(value)

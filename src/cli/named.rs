@@ -13,7 +13,7 @@ use crate::log::partition::Partition;
 use crate::log::pattern::{Pattern, has_wildcards};
 use crate::units::TopicPartition;
 
-pub(super) const NO_PARTITION: &str = "there is no such partition";
+pub(super) const NO_PARTITION: &str = "there is no such partition or topic";
 
 /// Partitions by name, as in `orders/0`.
 pub(super) type Partitions = BTreeMap<String, Arc<Partition>>;

@@ -161,7 +161,7 @@ pub(super) fn check_lock(source: &str) -> anyhow::Result<Vec<PathBuf>> {
         Checkpoints::read_for_writing(directory)?;
         if DirectoryLock::is_taken(directory) {
             eprintln!(
-                "topicfs: {} is locked by a broker or a mount: without --dry-run, the command is refused until that has stopped",
+                "topicfs: {} is locked by a broker or a mount: stop that before you run the command without --dry-run",
                 directory.display()
             );
         }
@@ -195,15 +195,15 @@ impl Obstacles {
         let directory = directory.display();
         if !self.errors.is_empty() {
             bail!(
-                "{directory}: was not stopped in order, and its logs can't be checked: {}",
+                "{directory}: had an unclean shutdown, and its logs can't be checked: {}",
                 self.errors.join("; ")
             );
         }
         if !self.cuts.is_empty() {
             bail!(
-                "{directory}: was not stopped in order, and recovering it takes more away than a torn or zero tail: {}. \
-                 `topicfs recover --dry-run {source}` says all of it; `topicfs recover --quarantine DIR {source}` does it, and keeps what \
-                 it cuts",
+                "{directory}: had an unclean shutdown, and log recovery would truncate more than an incomplete last batch: {}. \
+                 `topicfs recover --dry-run {source}` shows the plan; `topicfs recover --quarantine DIR {source}` carries it out, and \
+                 keeps the truncated bytes",
                 self.cuts.join("; "),
             );
         }
@@ -370,9 +370,9 @@ fn quarantine_reason(name: &TopicPartition, plan: &Result<Plan, RecoveryError>) 
 pub(super) fn warn_about_cluster(directory: &OwnedDirectory) {
     if let Some(cluster) = cluster_of(directory) {
         eprintln!(
-            "topicfs: {} belongs to a broker of cluster {cluster}. What is appended here, no other replica has: start this broker \
-             before others can become leaders, since a follower truncates what its leader doesn't have. Topics can't be made: the \
-             cluster's metadata wouldn't know them.",
+            "topicfs: {} belongs to a broker of cluster {cluster}. No other replica gets the records that you append here. Start this broker \
+             before another one becomes the leader, or it truncates them. You can't create topics here: the broker would treat them \
+             as stray.",
             directory.path().display()
         );
     }

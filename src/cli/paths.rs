@@ -24,7 +24,8 @@ use crate::log::wanted::WantedTopics;
 use crate::view::formats::format::Format;
 
 /// People also give a partition or a key as an argument of its own.
-const NO_TOPIC_ADVICE: &str = "`topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is TOPIC/by-key/KEY";
+const NO_TOPIC_ADVICE: &str =
+    "`topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is TOPIC/by-key/KEY";
 
 /// The words of `head` and `tail` that are no flags.
 pub(super) struct Operands<'a> {

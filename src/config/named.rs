@@ -87,10 +87,11 @@ impl Definitions {
             return Err(ConfigError::Name { name: name.escape_debug().to_string(), message });
         };
         yaml::read_source(config, &self.path, &self.text, name)?;
+        let directory = self.path.parent().unwrap_or(&self.path);
+        super::schemas::anchor_files(config, directory);
         if source.starts_with(CLUSTER_SCHEME) {
             return Ok(source.clone());
         }
-        let directory = self.path.parent().unwrap_or(&self.path);
         let whole = |path: &str| match is_bucket(path) {
             true => path.to_owned(),
             false => anchored(Path::new(path), directory).display().to_string(),

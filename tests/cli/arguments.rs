@@ -18,8 +18,11 @@ fn a_tail_that_has_nothing_to_follow_ends() {
     let data = sample::data();
     let output = run(data.path(), &["tail", "-f", "data", "typo"]);
     assert_eq!((output.status.code(), lossy(&output.stdout)), (Some(1), String::new()));
-    assert_eq!(lossy(&output.stderr), "topicfs: typo: no such file or directory; `topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is \
-         TOPIC/by-key/KEY\n");
+    assert_eq!(
+        lossy(&output.stderr),
+        "topicfs: typo: no such file or directory; `topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is \
+         TOPIC/by-key/KEY\n"
+    );
 }
 
 #[test]

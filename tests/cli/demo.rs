@@ -55,7 +55,7 @@ fn without_fuse_the_tour_works_without_a_mount() {
     let output = output.expect("unshare runs");
     assert_tour(&output);
     let printed = String::from_utf8_lossy(&output.stdout);
-    assert!(printed.contains("No mount here") && printed.contains("/dev/fuse"), "{printed}");
+    assert!(printed.contains("can't mount here") && printed.contains("/dev/fuse"), "{printed}");
     assert!(printed.contains("$ topicfs tail -n 3 data orders/0/log"), "{printed}");
 }
 
@@ -71,7 +71,7 @@ fn the_demo_ends_by_an_interrupt_and_removes_its_files() {
     let mut mountpoint = None;
     for line in lines {
         mountpoint = mountpoint.or_else(|| line.trim().strip_prefix("cd ").map(str::to_owned));
-        if line.starts_with("^C") {
+        if line.starts_with("Press Ctrl-C") {
             break;
         }
     }

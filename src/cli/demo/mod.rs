@@ -40,7 +40,7 @@ pub fn run(args: &DemoArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Err(error) => {
-            say(&format!("No mount here: {}.\nSo this is the tour without one.\n", with_causes(&error)))?;
+            say(&format!("The demo can't mount here: {}.\nThe tour uses commands instead.\n", with_causes(&error)))?;
             tour::run(&TourLocation::Source(&sample.directory))
         }
     }
@@ -66,6 +66,6 @@ fn welcome(sample: &Sample) -> String {
     for step in tour::STEPS {
         text.push_str(&format!("  {:56} # {}\n", step.mounted, step.about));
     }
-    text.push_str("\n^C here ends it and removes everything.\n");
+    text.push_str("\nPress Ctrl-C here to unmount and delete the sample data.\n");
     text
 }

@@ -31,7 +31,7 @@ pub(super) struct Step {
 pub(super) const STEPS: &[Step] = &[
     Step { about: "every topic is a directory", mounted: "ls", unmounted: "topicfs ls data" },
     Step {
-        about: "every partition, too",
+        about: "every partition is one too",
         mounted: "ls orders orders/0",
         unmounted: "topicfs ls data orders orders/0",
     },

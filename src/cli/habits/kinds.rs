@@ -108,7 +108,9 @@ pub(super) fn arrange(command: &str, slots: &[usize], operands: &mut Vec<String>
         {
             std::mem::swap(first, second);
         }
-        ("mount", [first, second]) if is_empty_directory(first) && is_place(second) && !is_empty_directory(second) => {
+        ("mount", [first, second])
+            if is_empty_directory(first) && is_place(second) && !is_empty_directory(second) =>
+        {
             std::mem::swap(first, second);
         }
         ("append", [_, names @ ..]) => names.sort_by_key(|name| Path::new(name).is_file()),

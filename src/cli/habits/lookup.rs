@@ -219,7 +219,9 @@ impl Entry<'_> {
 /// Whether the word has the first letter of the name, and some of the others in their order, as `cp` has of `copy`.
 fn is_abbreviation(word: &str, name: &str) -> bool {
     let mut letters = name.chars();
-    word.len() > 1 && word.get(..1) == name.get(..1) && word.chars().all(|letter| letters.any(|own| own == letter))
+    word.len() > 1
+        && word.get(..1) == name.get(..1)
+        && word.chars().all(|letter| letters.any(|own| own == letter))
 }
 
 pub(super) fn is_changing_option(option: &str) -> bool {

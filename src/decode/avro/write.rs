@@ -332,7 +332,7 @@ impl Writer<'_> {
     }
 
     /// Both forms accept values with and without a tag. In the plain form, a tag counts only if no branch fits exactly without it.
-    /// A tag without its namespace, as kafbat UI writes it, counts only if nothing else fits.
+    /// A tag in a default, or without its namespace as kafbat UI writes it, counts only if nothing else fits.
     fn union(&mut self, branches: &[TypeIndex], json: &Json<'_>, depth: usize) -> Result<(), Misfit> {
         let schema = self.schema;
         let is_default = self.provenance.is_none();
@@ -344,11 +344,10 @@ impl Writer<'_> {
                     .map_or_else(|misfit| misfits.push(misfit), |one| fitting.push(one));
             }
         }
-        let good_enough = if is_default { Fit::Guessed } else { Fit::Exact };
         let tagged =
             tagged.or_else(|| fitting.is_empty().then(|| schema.tagged_branch(branches, json, short))?);
         if let Some((index, value)) =
-            tagged.filter(|_| fitting.iter().all(|one: &Fitting| one.fit > good_enough))
+            tagged.filter(|_| fitting.iter().all(|one: &Fitting| !is_default && one.fit != Fit::Exact))
         {
             self.try_branch(branches, index, value, depth)
                 .map_or_else(|misfit| misfits.push(misfit), |one| fitting = vec![one]);
@@ -356,7 +355,8 @@ impl Writer<'_> {
         if let Some(index) = misfits.iter().position(|misfit| misfit.is_ambiguous) {
             return Err(misfits.swap_remove(index));
         }
-        fitting.sort_by_key(|one| one.fit.max(good_enough));
+        // A default takes the first branch for which it is valid.
+        fitting.sort_by_key(|one| if is_default { one.fit.max(Fit::Guessed) } else { one.fit });
         let Some((best, others)) = fitting.split_first_mut() else {
             let deepest = misfits.into_iter().rev().max_by_key(|misfit| misfit.path.len());
             let names: Vec<_> = branches.iter().map(|of| self.describe(schema.get(*of))).collect();

@@ -23,7 +23,9 @@ pub(crate) enum FilterError {
     Recursive(String),
     #[error("the filter has more than {MAX_DEPTH} levels")]
     TooDeep,
-    #[error("`=` assigns a value, so each record would pass; `==` compares, as in '.value.status == \"paid\"'")]
+    #[error(
+        "`=` assigns a value, so each record would pass; `==` compares, as in '.value.status == \"paid\"'"
+    )]
     Assignment,
     #[error("the built-in functions can't be loaded")]
     Builtins,

@@ -203,10 +203,10 @@ fn check_text(part: Part, text: &str, types: &LineTypes) -> Result<(), String> {
     if text.ends_with('=') || text.starts_with("AAAA") {
         return Err(format!("{}; or {AS_TEXT}", doubt()));
     }
-        types
-            .encoder
-            .warnings
-            .add(part, Concern::Lossy, || format!("a {} is stored as text, but {}", part.name(), doubt()));
+    types
+        .encoder
+        .warnings
+        .add(part, Concern::Lossy, || format!("a {} is stored as text, but {}", part.name(), doubt()));
     Ok(())
 }
 
