@@ -73,6 +73,15 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         forget: args.forget.clone(),
     };
     let (store, _) = open_store(args, args.destination.as_deref().unwrap_or_default())?;
+    let name = files::name_of(&store.root);
+    if store.remote.is_none()
+        && !store.root.exists()
+        && [".tar", ".tgz", ".gz", ".zst", ".zip"].iter().any(|ending| name.ends_with(ending))
+    {
+        eprintln!(
+            "topicfs: {name} becomes a directory, not an archive; to get one file, run tar on it afterwards"
+        );
+    }
     sys::raise_open_files_limit();
     let (source, config) = args.options.load_for(&args.source)?;
     warn_of_read_rate(&config);

@@ -138,11 +138,16 @@ pub fn main() -> ExitCode {
         None => parse(&words).map(|(topicfs, verified_topics)| dispatch(&topicfs, &verified_topics)),
     };
     let typed = || Vec::from_iter(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
-    let result = result.unwrap_or_else(|error| Ok(usage::report(error, &typed())));
+    let result = result.unwrap_or_else(|error| Ok(usage::report(&error, &typed())));
     match (result, output::failure()) {
         (Ok(code), None) => code,
         (Err(error), None) => fail(
-            &Vec::from_iter([with_causes(&error)].into_iter().chain(habits::advice(&typed()))).join("; "),
+            &Vec::from_iter(
+                [with_causes(&error)]
+                    .into_iter()
+                    .chain(habits::Guess::new(&typed()).and_then(|guess| guess.advice())),
+            )
+            .join("; "),
         ),
         (result, Some(unwritten)) => {
             // The command may have stopped because of the output, or for a reason of its own.

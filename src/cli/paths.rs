@@ -23,9 +23,10 @@ use crate::log::pattern::{Pattern, has_wildcards, warning_of_copies};
 use crate::log::wanted::WantedTopics;
 use crate::view::formats::format::Format;
 
-/// People also give a partition or a key as an argument of its own.
-const NO_TOPIC_ADVICE: &str =
-    "`topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is TOPIC/by-key/KEY";
+// People also give a key or a number as an argument of its own.
+const NO_TOPIC_ADVICE: &str = "`topicfs topics SOURCE` lists the topics; a key is TOPIC/by-key/KEY";
+const NUMBER_ADVICE: &str =
+    "a partition is TOPIC/N, a record is TOPIC/N/by-offset/OFFSET, and `head` and `tail` take -n COUNT";
 
 /// The words of `head` and `tail` that are no flags.
 pub(super) struct Operands<'a> {
@@ -263,7 +264,8 @@ pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitC
         _ => None,
     };
     let is_topic = matches!(error, FsError::NotFound) && !path.contains('/');
-    let near = near.or_else(|| is_topic.then(|| NO_TOPIC_ADVICE.to_owned()));
+    let advice = if path.parse::<u64>().is_ok() { NUMBER_ADVICE } else { NO_TOPIC_ADVICE };
+    let near = near.or_else(|| is_topic.then(|| advice.to_owned()));
     let Some(near) = near else { return report_path_error(path, error) };
     eprintln!("topicfs: {path}: {error}; {near}");
     ExitCode::from(FOUND_WRONG)

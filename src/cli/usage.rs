@@ -2,17 +2,18 @@
 
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Command, CommandFactory as _};
 
 use super::args::{TopicFs, brief};
-use super::habits;
-use super::habits::lookup::Index;
+use super::habits::Guess;
+use super::habits::kinds::is_place;
+use super::habits::lookup::{Index, WRITERS};
 use super::messages::print_help;
 use super::status::{COULD_NOT_RUN, missing_path};
 
 /// Prints what clap has returned in place of the arguments. `words` follow the program's name.
-pub(super) fn report(error: clap::Error, words: &[String]) -> ExitCode {
+pub(super) fn report(error: &clap::Error, words: &[String]) -> ExitCode {
     let mut topicfs = TopicFs::command();
     topicfs.build();
     let command = named_command(&topicfs, words);
@@ -48,66 +49,96 @@ fn named_command<'a>(parent: &'a Command, words: &[String]) -> Option<&'a Comman
 
 /// Returns the error on one line, and the examples to show below it.
 fn explain(
-    mut error: clap::Error,
+    error: &clap::Error,
     words: &[String],
     topicfs: &Command,
     command: &Command,
 ) -> (String, Vec<String>) {
-    if let Some(advice) = habits::advice(words) {
-        let text = error.render().to_string();
-        let first_line = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
-        let cause = if first_line.ends_with(':') { "an argument is missing" } else { first_line };
+    let unknown_command = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+    let cause = match (&unknown_command, cause(error)) {
+        (Some(word), _) if is_place(word) => {
+            format!("a source is not a command of `{}`", command.get_bin_name().unwrap_or("topicfs"))
+        }
+        (Some(word), _) => format!("unknown command '{word}'"),
+        (None, cause) => cause,
+    };
+    let guess = Guess::new(words);
+    if let Some(advice) = guess.as_ref().and_then(Guess::advice) {
         return (format!("{cause}; {advice}"), Vec::new());
     }
-    let index = Index::new(topicfs, command, words);
-    let (context, suggestion) = match error.kind() {
-        ErrorKind::InvalidSubcommand => (ContextKind::InvalidSubcommand, ContextKind::SuggestedSubcommand),
-        _ => (ContextKind::InvalidArg, ContextKind::SuggestedArg),
-    };
-    let typed = error.get(context).map(ToString::to_string).unwrap_or_default();
-    let is_flag = matches!(typed.as_bytes(), [b'-', b'-', ..] | [b'-', b'a'..=b'z' | b'A'..=b'Z']);
-    let mut corrected = None;
-    let examples = match error.kind() {
-        ErrorKind::UnknownArgument if !is_flag => index.usual_examples(),
-        ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand => {
-            // clap's own guesses go by spelling alone: it answers `--delete` with `--execute`.
-            error.remove(ContextKind::Suggested);
-            error.remove(suggestion);
-            match index.mistyped(&typed) {
-                Some(meant) => {
-                    let respelled = words.iter().map(|word| if *word == typed { &meant } else { word });
-                    corrected = habits::advice(&Vec::from_iter(respelled.cloned()));
-                    error.insert(suggestion, ContextValue::String(meant));
-                    Vec::new()
-                }
-                None => index.search(&typed),
-            }
+    let meant = guess.as_ref().and_then(|guess| topicfs.find_subcommand(&guess.command));
+    let meant = meant.filter(|meant| !meant.has_subcommands());
+    match (guess, meant, unknown_command) {
+        (Some(guess), Some(meant), _) if !guess.unknown.is_empty() => {
+            unknown_flags(&guess, words, topicfs, meant)
         }
-        ErrorKind::MissingRequiredArgument => index.usual_examples(),
-        _ => Vec::new(),
-    };
-    let line = one_line(&error.render().to_string());
-    match line.strip_prefix("the following required arguments were not provided: ") {
-        Some("<PATHS>...") => (missing_path(command.get_name()), Vec::new()),
-        missing => {
-            let line = missing.map_or_else(|| line.clone(), |missing| format!("missing: {missing}"));
-            let help = format!("see `{} --help`", command.get_bin_name().unwrap_or("topicfs"));
-            (format!("{line}; {}", corrected.unwrap_or(help)), examples)
+        (_, None, Some(word)) => {
+            let (advice, examples) = unknown_word(&word, words, &Index::new(topicfs, command, words));
+            (format!("{cause}; {}", advice.unwrap_or_else(|| see_help(command))), examples)
+        }
+        _ if cause == "missing: <PATHS>..." => (missing_path(command.get_name()), Vec::new()),
+        (_, meant, _) => {
+            let command = meant.unwrap_or(command);
+            let is_of_value = matches!(
+                error.kind(),
+                ErrorKind::InvalidValue | ErrorKind::ValueValidation | ErrorKind::ArgumentConflict
+            );
+            let examples =
+                if is_of_value { Vec::new() } else { Index::new(topicfs, command, words).usual_examples() };
+            (format!("{cause}; {}", see_help(command)), examples)
         }
     }
 }
 
-/// Shortens an error message of clap to one line, without its usage text. A tip is appended after a semicolon.
-fn one_line(text: &str) -> String {
-    let mut line = String::new();
-    for part in text.lines().map(str::trim).filter(|part| !part.is_empty()) {
-        if let Some(tip) = part.strip_prefix("tip:") {
-            let gap = if tip.is_empty() { "" } else { ";" };
-            line.push_str(&format!("{gap}{tip}"));
-        } else if !part.starts_with("Usage: ") && !part.starts_with("For more information") {
-            let gap = if line.is_empty() { "" } else { " " };
-            line.push_str(&format!("{gap}{}", part.trim_start_matches("error: ")));
-        }
+fn unknown_flags(
+    guess: &Guess,
+    words: &[String],
+    topicfs: &Command,
+    command: &Command,
+) -> (String, Vec<String>) {
+    let index = Index::new(topicfs, command, words);
+    let cause = format!("`topicfs {}` has no flag {}", guess.command, guess.unknown.join(", "));
+    if let Some(advice) = guess.unknown.iter().find_map(|flag| did_you_mean(flag, words, &index)) {
+        return (format!("{cause}; {advice}"), Vec::new());
     }
-    line
+    let hits = index.search(&guess.unknown);
+    // A flag that the help knows may be meant to limit what is written, as `--dry-run` is. So may a short one.
+    let is_short = guess.unknown.iter().any(|flag| !flag.starts_with("--"));
+    let is_risky = WRITERS.contains(&command.get_name()) && (is_short || !hits.is_empty());
+    let line = guess.line.as_ref().filter(|_| !is_risky);
+    let advice = line.map_or_else(|| see_help(command), |line| format!("without it, the line is {line}"));
+    (format!("{cause}; {advice}"), if hits.is_empty() { index.usual_examples() } else { hits })
+}
+
+fn unknown_word(word: &str, words: &[String], index: &Index<'_>) -> (Option<String>, Vec<String>) {
+    if let Some(advice) = did_you_mean(word, words, index) {
+        return (Some(advice), Vec::new());
+    }
+    if word.contains(['/', ' ']) {
+        return (None, Vec::new());
+    }
+    let hits = index.search(&[word.to_owned()]);
+    (None, if hits.is_empty() { index.usual_examples() } else { hits })
+}
+
+/// clap's own guesses go by spelling alone: it answers `--delete` with `--execute`.
+fn did_you_mean(typed: &str, words: &[String], index: &Index<'_>) -> Option<String> {
+    let meant = index.mistyped(typed)?;
+    let respelled =
+        Vec::from_iter(words.iter().map(|word| if word == typed { &meant } else { word }).cloned());
+    let advice = Guess::new(&respelled).and_then(|guess| guess.advice());
+    Some(advice.unwrap_or_else(|| format!("did you mean {meant}?")))
+}
+
+fn see_help(command: &Command) -> String {
+    format!("see `{} --help`", command.get_bin_name().unwrap_or("topicfs"))
+}
+
+/// Returns the first paragraph of clap's message on one line. That leaves out its tips and its usage text.
+fn cause(error: &clap::Error) -> String {
+    let text = error.render().to_string();
+    let lines = text.lines().map(str::trim).take_while(|line| !line.is_empty());
+    let line = Vec::from_iter(lines).join(" ");
+    line.trim_start_matches("error: ")
+        .replace("the following required arguments were not provided:", "missing:")
 }

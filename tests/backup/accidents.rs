@@ -85,9 +85,10 @@ fn a_truncated_log_stays_until_it_is_forgotten() {
     session.says(0, &run, "the truncated logs of t stay beyond --keep");
     let loss = json!({"topic": "t", "kind": "truncation", "last_run": 1, "noticed_by": 2, "partitions": {"0": null}});
     assert_eq!(listed(&session, "source_losses"), [json!([loss])]);
-    for words in ["backup --list b", "diff --ignore-offsets b d", "grep 11 b/history"] {
+    for words in ["backup --list b", "diff --ignore-offsets b d"] {
         session.says(0, &format!("topicfs {words}"), "SOURCE b/run-1");
     }
+    session.says(0, "topicfs grep 11 b/history", "use b/run-1 as SOURCE");
     session.says(0, "topicfs verify b; holds 1 5 b/run-1 t; test ! -e b/data/*1/t-1", "run 1 was removed");
     session.run(&format!("{run} --forget t; test ! -e b/data/*1; holds 11 11 b t/0"));
     assert_eq!(listed(&session, "source_losses"), [json!([])]);

@@ -29,7 +29,11 @@ fn a_backup_of_the_first_version_opens_whole_and_goes_on() {
             format!("-o isolation=read_committed b {}/{}/log.jsonl", partition.topic, partition.number);
         assert_eq!(session.records(&words), expected);
     }
-    session.says(0, "topicfs backup --list --json b", r#""verdict":"unknown","reason":"an earlier release"#);
+    session.says(
+        0,
+        "topicfs backup --list --json b",
+        r#""verdict":"unknown","reason":"the run was made by an earlier release"#,
+    );
     session.run("holds 1 3 b/run-1 gone");
     assert_eq!(session.run("topicfs cat b avro/0@decoded/log"), "{\"n\":1}\n");
     session.says(0, "topicfs topics b avro", "compact");

@@ -20,8 +20,7 @@ fn a_tail_that_has_nothing_to_follow_ends() {
     assert_eq!((output.status.code(), lossy(&output.stdout)), (Some(1), String::new()));
     assert_eq!(
         lossy(&output.stderr),
-        "topicfs: typo: no such file or directory; `topicfs topics SOURCE` lists the topics; a partition is TOPIC/N, and a key is \
-         TOPIC/by-key/KEY\n"
+        "topicfs: typo: no such file or directory; `topicfs topics SOURCE` lists the topics; a key is TOPIC/by-key/KEY\n"
     );
 }
 
@@ -34,6 +33,10 @@ fn mistyped_paths_get_a_suggestion() {
         ("data", "Orders/0/log.json", "did you mean orders/0/log.jsonl?"),
         ("data", "orders-0/log", "did you mean orders/0/log?"),
         ("data", "orders/0/by-ofset/1", "did you mean orders/0/by-offset/1?"),
+        ("data", "orders:1", "did you mean orders/1?"),
+        ("data", "orders-1@42", "did you mean orders/1/by-offset/42?"),
+        ("data", "orders/1/42", "did you mean orders/1/by-offset/42?"),
+        ("data", "orders,payments", "did you mean orders payments?"),
         ("data", "orders/7/log", "orders has partitions 0 to 2"),
         ("data", "customers/7/log", "customers has only partition 0 here"),
         ("data/orders-1", "log", "did you mean orders/1/log?"),
@@ -69,20 +72,11 @@ fn directories_and_forgotten_words_get_a_suggestion() {
         ),
         ("cat data orders/1/segments", 1, "orders/1/segments: is a directory".to_owned()),
         ("cat data", 2, needs("cat")),
-        ("cat data/orders-0", 2, "an argument is missing; try `topicfs cat data orders/0`".to_owned()),
+        ("cat data/orders-0", 2, "missing: <PATHS>...; try `topicfs cat data orders/0`".to_owned()),
         ("tail orders/0/log", 2, needs("tail")),
         ("tail -5 orders/0/log", 2, needs("tail")),
-        (
-            "version",
-            2,
-            "unrecognized subcommand 'version'; see `topicfs --help`\n  topicfs --version".to_owned(),
-        ),
-        (
-            "cta data orders/0/log",
-            2,
-            "unrecognized subcommand 'cta'; a similar subcommand exists: 'cat'; see `topicfs --help`"
-                .to_owned(),
-        ),
+        ("version", 2, "unknown command 'version'; see `topicfs --help`\n  topicfs --version".to_owned()),
+        ("cta data orders/0/log", 2, "unknown command 'cta'; did you mean cat?".to_owned()),
     ] {
         let output = run(data.path(), &words.split(' ').collect::<Vec<_>>());
         let expected = format!("topicfs: {said}\n");

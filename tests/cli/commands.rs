@@ -78,10 +78,7 @@ fn config_check_lists_the_topics_of_each_pattern() {
 
 #[test]
 fn mistakes_are_reported_in_one_line_with_a_hint() {
-    assert_eq!(
-        error(&["moun"]),
-        "unrecognized subcommand 'moun'; a similar subcommand exists: 'mount'; see `topicfs --help`"
-    );
+    assert_eq!(error(&["moun"]), "unknown command 'moun'; did you mean mount?");
     assert_eq!(
         error(&["mount", "-o", "isolaton=read_committed", "/data", "/mnt"]),
         "-o isolaton=read_committed: unknown option, did you mean `isolation`?"

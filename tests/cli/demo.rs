@@ -17,7 +17,7 @@ const SHOWN: [&str; 10] = [
     ".txnindex",
     "RETENTION",
     "\"order\":\"order-5511\"",
-    "\"total\":15",
+    "\"total\":213.3",
     "OLDEST-UNREAD",
 ];
 

@@ -124,5 +124,5 @@ fn an_entry_that_only_claims_to_be_large_is_damage() {
     let (status, text) = scripts.run("topicfs salvage --option max_batch_bytes=9999 -o out d");
     assert!(status == 1 && text.contains("checksum is") && text.contains(" 2 records"), "{text}");
     let text = scripts.succeed("topicfs recover -o max_batch_bytes=9999 --quarantine cut d");
-    assert!(text.contains("damage") && !text.contains("too large"), "{text}");
+    assert!(text.contains("corrupt data") && !text.contains("too large"), "{text}");
 }

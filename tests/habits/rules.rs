@@ -69,6 +69,14 @@ fn a_path_or_a_word_of_another_kind_gets_a_line_that_does_the_job() {
         ("cat data/orders-0/00000000000000000000.index", "dump data/orders-0/00000000000000000000.index"),
         ("grep -rnE -c 'order-471[12]' data", "grep -c 'order-471[12]' data"),
         ("hed data/orders/1", "head data orders/1"),
+        ("count data orders", "cat --count data orders"),
+        ("snapshots saved", "backup --list saved"),
+        ("find data --key order-4711", "grep --key order-4711 '' data"),
+        ("reindex data/orders-0/00000000000000000000.index", "reindex --dry-run data orders/0"),
+        (
+            "reset offset warehouse data --topic orders -p 1 --offset 7",
+            "groups data warehouse --topic orders/1 --to 7",
+        ),
         ("data cat orders", "cat data orders"),
         ("backup list saved", "backup --list saved"),
         ("groups describe data warehouse", "groups data warehouse"),
@@ -108,8 +116,8 @@ fn a_cluster_gets_its_place_in_the_line() {
 fn an_unknown_word_is_looked_up_in_the_help() {
     let home = tempfile::tempdir().unwrap();
     for (typed, first) in [
-        ("count data orders", "topicfs cat --count "),
-        ("snapshots saved", "topicfs backup --list "),
+        ("du data", "topicfs topics --sort size "),
+        ("prune saved", "topicfs backup --prune "),
         ("schema data sensors", "topicfs ls data sensors/schemas"),
         ("repair data", "topicfs recover --dry-run "),
         ("tail --headers data orders", "topicfs tail -5 --pretty "),
@@ -123,7 +131,7 @@ fn an_unknown_word_is_looked_up_in_the_help() {
         let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
         assert!(said.lines().nth(1).is_some_and(|line| line.contains(first)), "{typed}: {said}");
     }
-    says(&home, 2, "topicfs mount --foregrund a b", "exists: '--foreground'; see `topicfs mount --help`\n");
+    says(&home, 2, "topicfs mount --foregrund a b", "has no flag --foregrund; did you mean --foreground?\n");
     says(&home, 2, "topicfs tail -n x data y", "; see `topicfs tail --help`\n");
     says(
         &home,
@@ -131,6 +139,40 @@ fn an_unknown_word_is_looked_up_in_the_help() {
         "topicfs mount",
         "missing: <SOURCE> <MOUNTPOINT>; see `topicfs mount --help`\n  topicfs mount ",
     );
+}
+
+#[test]
+fn an_unknown_flag_is_left_out_of_the_line_unless_that_may_write_more() {
+    let home = sample::data();
+    for (typed, rest) in [
+        ("cat --no-color data orders --limit 2", Some("head -n 2 data orders")),
+        ("cat --password hush data orders", Some("cat data orders")),
+        ("grep --passphrase hush tea data", Some("grep tea data")),
+        ("reindex data --force", Some("reindex --dry-run data")),
+        ("backup data saved --incremental", Some("backup data saved")),
+        ("copy data orders saved --dry-run", None),
+        ("append data orders --dry-run", None),
+        ("append -n data orders", None),
+    ] {
+        let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
+        let line = said.lines().next().unwrap().split_once("without it, the line is `topicfs ");
+        assert_eq!(line.map(|(_, line)| line.trim_end_matches('`')), rest, "{said}");
+        assert!(!said.contains("hush"), "{said}");
+    }
+}
+
+#[test]
+fn a_line_that_runs_says_if_it_may_mean_something_else() {
+    let home = sample::data();
+    says(&home, 1, r"topicfs grep 'WARN\|ERROR' data app-logs", "`a|b` matches either text");
+    assert!(!quiet(&home, "topicfs grep 'WARN|ERROR' data app-logs").is_empty());
+    says(&home, 0, "topicfs backup data orders.tar.gz orders", "becomes a directory");
+    assert_eq!(
+        run(&home, 0, "tar -cf one.tar orders.tar.gz; topicfs cat --count one.tar/orders.tar.gz orders").0,
+        "4259\n"
+    );
+    let (_, said) = run(&home, 2, "topicfs copy data orders orders.csv");
+    assert_eq!(offered(&said), ["topicfs cat --format csv data orders > orders.csv"]);
 }
 
 #[test]
@@ -177,8 +219,10 @@ fn no_guess_changes_data() {
                     .any(|one| line.starts_with(&format!("  topicfs {one}")))
             };
             for line in lines {
+                // `--prune` only prints its plan.
+                let line = line.replace("--prune --keep ", "");
                 assert!(!CHANGES.iter().any(|flag| line.contains(flag)), "{typed}: {said}");
-                assert!(!is_repair(line) || line.contains("--dry-run"), "{typed}: {said}");
+                assert!(!is_repair(&line) || line.contains("--dry-run"), "{typed}: {said}");
             }
         }
     }
@@ -263,7 +307,7 @@ fn verify_checks_only_the_named_topics() {
     says(
         &home,
         2,
-        "echo log.dirs=$PWD/data > server.properties; topicfs verify --topic orders server.properties",
+        "printf '%s\\n' process.roles=broker log.dirs=$PWD/data > server.properties; topicfs verify --topic orders server.properties",
         "name its data directories",
     );
 }

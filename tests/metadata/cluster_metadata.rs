@@ -360,7 +360,7 @@ fn invalid_config_values_are_reported_with_the_topic() {
     fs::write(made.path().join("a-0/00000000000000000000.log"), []).unwrap();
     let fs = shown::open_default(made.path());
     let problems = shown::text(&fs, ".topicfs/problems");
-    assert!(problems.contains("a: retention.ms can't be \"soon\""), "{problems}");
+    assert!(problems.contains("a: retention.ms has the invalid value \"soon\""), "{problems}");
 }
 
 #[test]

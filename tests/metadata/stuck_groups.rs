@@ -344,7 +344,7 @@ fn a_partition_that_has_lost_its_segments_makes_groups_and_lags_unknown() {
     assert!(
         data.run(2, "topicfs groups d a")
             .1
-            .contains("group a is not known: partition 1 of __consumer_offsets")
+            .contains("group a is not known: it belongs to partition 1 of __consumer_offsets")
     );
     assert!(data.run(1, "topicfs cat d groups/a/offsets.tsv").1.contains("group a is not known"));
     let (table, said) = data.run(0, "topicfs groups d b | tr -s ' '");

@@ -24,12 +24,12 @@ Exit status of all commands:
 const MOUNT_EXAMPLES: &str = "\
 Examples:
   topicfs mount kafka://localhost:9092 /mnt/k
-  topicfs mount /var/lib/kafka/data /mnt/k
+  topicfs mount /var/lib/kafka/data /mnt/k   # read-only, in the background
   topicfs mount -o isolation=read_committed,up_to=high-watermark data-a,data-b /mnt/k
   topicfs mount --config topicfs.yaml /etc/kafka/server.properties /mnt/k
   topicfs mount -f orders-0/00000000000000000000.log /mnt/k
 
-The command returns as soon as the files are available. The mount stays until `topicfs umount` or a signal ends it.";
+The command returns as soon as the files are available. The mount stays until `topicfs umount` or a signal ends it. To list the mounts, run `findmnt -t fuse.topicfs`.";
 
 const YAML_EXAMPLE: &str = "\
 A YAML file can also set options for single topics, and define formats with kcat's format strings. This file adds \
@@ -68,13 +68,13 @@ The sample data is unpacked into a new directory in TMPDIR, and is removed when 
 
 pub(super) const TOPICS_EXAMPLES: &str = "\
 Examples:
-  topicfs topics kafka://localhost:9092
+  topicfs topics kafka://localhost:9092     # health: NOTE has offline, under-replicated partitions
   topicfs topics data orders                # its partitions, start and end offsets, and statistics
-  topicfs topics --sort size data 'app-*'   # disk usage, as with du
-  topicfs topics --json data | jq -r 'select(.records > 1000) | .topic'
+  topicfs topics --sort size data 'app-*'   # disk usage, as with du, for a pattern
+  topicfs topics --json data | jq -r 'select(.records > 1000) | .topic'   # only names
 
 RECORDS counts offsets, so it includes transaction markers and the records that compaction has removed. `-` means \
-unknown. To create a topic, run `topicfs append --create --partitions 3 SOURCE TOPIC < /dev/null`. To delete, purge or alter a topic, use kafka-topics, kafka-delete-records or kafka-configs.
+unknown. To create a topic, run `topicfs append --create --partitions 3 SOURCE TOPIC < /dev/null`. To delete, purge or alter a topic, use kafka-topics, kafka-delete-records or kafka-configs. To rename a topic, copy it. To list ACLs, use kafka-acls.
 
 The exit status is 1 if no topic matches, or if a partition can't be read.";
 
@@ -92,7 +92,9 @@ Examples:
   topicfs cat kafka://localhost:9092 orders/follow.jsonl           # new records, until ^C
   topicfs cat --pretty --key order-4711 data orders   # with keys, headers and timestamps
   topicfs cat --format csv data orders > out.csv   # export
-  topicfs cat --json data orders | jq -r .key      # select fields or columns
+  topicfs cat --json data orders | jq -r .key      # select fields or columns, such as keys only
+  topicfs cat data orders/0/by-offset/42.json      # show one record by its offset
+  topicfs cat --where '.value == null' --json data customers   # tombstones, or deleted keys
   topicfs cat data orders/info                     # a topic's configuration and offsets
   topicfs cat kafka://localhost:9092 brokers.tsv   # info on the cluster and its brokers
   topicfs cat --bookmark orders.mark data orders   # only what is new since the last run
@@ -100,7 +102,7 @@ Examples:
   topicfs cat data orders/0/tail-10.jsonl          # the last ten
   topicfs cat -o timezone=local data orders/by-time/2026-11-27T10:00..12:00.txt
   topicfs cat --committed --format jsonl data payments/0
-  topicfs cat --format arrow --decoded data shipments > shipments.arrows";
+  topicfs cat --format arrow --decoded data shipments > shipments.arrows   # for SQL in DuckDB";
 
 pub(super) const HEAD_EXAMPLES: &str = "\
 Examples:
@@ -112,7 +114,9 @@ Examples:
   topicfs tail -5 --pretty kafka://localhost:9092 orders   # with keys, headers and timestamps
   topicfs tail -f -n 0 kafka://localhost:9092 orders   # only new records, from all partitions
   topicfs tail -5 --format jsonl --key order-4711 data orders   # the last records of a key
-  topicfs tail -qf data orders/log.jsonl payments/log.jsonl | jq --unbuffered .value";
+  topicfs tail -qf data orders/log.jsonl payments/log.jsonl | jq --unbuffered .value
+
+To print the newest record first, pipe the output through tac, which reverses it.";
 
 pub(super) const GREP_EXAMPLES: &str = "\
 Examples:
@@ -120,6 +124,7 @@ Examples:
   topicfs grep -i --from last-1h timeout kafka://localhost:9092 'app-*'
   topicfs grep --newest-first -m 1 --in headers source=carrier data orders   # find a header
   topicfs grep --key order-4711 '' data orders   # all records of a key
+  topicfs grep --in key '^order-47' data orders   # search only in keys, as for a prefix
   topicfs grep -F -f ids.txt --format jsonl data orders | jq .value
 
 Times are in UTC, unless you pass --pretty or -o timezone=local.
@@ -148,7 +153,7 @@ Examples:
   topicfs groups kafka://localhost:9092 warehouse --skip orders/1   # print the plan
   topicfs groups kafka://localhost:9092 warehouse --to last-1h --execute > old-offsets.csv
 
-Only --execute changes anything, and it needs a live cluster. To delete a group or its offsets, use kafka-consumer-groups --delete or --delete-offsets.
+Only --execute changes anything, and it needs a live cluster. To delete a group or its offsets, use kafka-consumer-groups --delete or --delete-offsets. To shift offsets by a number, use kafka-consumer-groups --shift-by. To clone or copy a group, export its offsets with --json, and load them with --from-file; docs/cookbook.md has the lines.
 
 The exit status is 1 if the group does not exist, and 2 if topicfs can't tell whether it exists.";
 
@@ -195,21 +200,21 @@ Examples:
   topicfs cat @prod orders-dlt/log.jsonl | topicfs append @prod orders/append.jsonl
 
 A key goes to the partition that Java's producer would choose, unless you set -o partitioner. A broker's data \
-directory may hold only some partitions of a topic, so keys need -o partitions=N there. To take each key from a field, pipe the lines through \
+directory may hold only some partitions of a topic, so keys need -o partitions=N there. To preview the records, as a dry run, append them to a new topic in an empty directory. To take each key from a field, pipe the lines through \
 `jq -c '{key: .id, value: .}'`, and add --input jsonl.
 
 If the exit status is 0, all records are on disk, or the cluster has acknowledged them.";
 
 pub(super) const COPY_EXAMPLES: &str = "\
 Examples:
-  topicfs copy --create kafka://localhost:9092 orders saved
+  topicfs copy --create kafka://localhost:9092 orders saved   # clone or duplicate a topic
   topicfs copy --create -o retention.ms=-1 saved orders kafka://localhost:9092 orders-restored
   topicfs copy --create --from last-1h prod.properties orders test.properties
   topicfs copy --resume --follow prod.properties orders saved   # mirror or replicate
 
 The copy keeps partitions, order, keys, headers and timestamps. Its offsets may differ. Consumer groups and schemas are \
 not copied: `topicfs backup` saves those too. Only committed records are copied, unless you set \
--o isolation=read_uncommitted.
+-o isolation=read_uncommitted. To copy every topic, use `topicfs backup`. To preview a copy, as a dry run, count its records with `topicfs cat --count`.
 
 The exit status is 1 if the copy is known to lack records.";
 
@@ -220,7 +225,7 @@ Examples:
   topicfs backup --list /srv/backup                 # its runs, or snapshots
   topicfs backup --list -o last_runs=1 /srv/backup
   topicfs backup --shard 0/4 kafka://localhost:9092 /srv/backup   # a quarter of the next run
-  topicfs backup --prune --keep 7d /srv/backup      # print the plan
+  topicfs backup --prune --keep 7d /srv/backup      # print the plan to prune old runs
   topicfs cat -o as_of=last-2h /srv/backup orders   # read the backup as it was two hours ago
   topicfs grep 4711 /srv/backup/history             # search the records of all runs
 
@@ -238,7 +243,7 @@ Examples:
 
 Topics get the partitions and the configuration of the source. Options such as -o retention.ms=-1 override that \
 configuration. Without --keep-offsets, records get new offsets. Each consumer group continues at the record that it \
-would have read next. If you restore a renamed topic while the consumers of the original are running, add --no-groups.
+would have read next. If you restore a renamed topic while the consumers of the original are running, add --no-groups. To overwrite or replace a topic, delete it first with kafka-topics.
 
 The exit status is 1 if records or consumer groups are missing, and 2 if the restore is refused or has failed.";
 

@@ -40,7 +40,10 @@ pub fn run(args: &DemoArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Err(error) => {
-            say(&format!("The demo can't mount here: {}.\nThe tour uses commands instead.\n", with_causes(&error)))?;
+            say(&format!(
+                "The demo can't mount here: {}.\nThe tour uses commands instead.\n",
+                with_causes(&error)
+            ))?;
             tour::run(&TourLocation::Source(&sample.directory))
         }
     }

@@ -76,6 +76,9 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     if let Some(run) = fs.source.backup().filter(|_| hits == 0) {
         report.lock().advise_history(run);
     }
+    if hits == 0 && !args.quiet && request.has_basic_alternative() {
+        eprintln!(r"topicfs: `\|` matches the character `|`; as with `grep -E`, `a|b` matches either text");
+    }
     // With -q, ripgrep's status says only whether there is a hit.
     let is_answered = hits > 0 && args.quiet;
     Ok(ExitCode::from(match report.lock().finish() {

@@ -37,6 +37,11 @@ pub(super) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
+    /// Whether a pattern may be written for `grep` without `-E`.
+    pub(super) fn has_basic_alternative(&self) -> bool {
+        !self.args.fixed_strings && self.patterns.iter().any(|pattern| pattern.contains(r"\|"))
+    }
+
     pub(super) fn new(args: &'a GrepArgs) -> anyhow::Result<Self> {
         let mut words = args.first.iter().chain(&args.second).chain(&args.others).cloned();
         let mut patterns = args.patterns.clone();

@@ -75,7 +75,7 @@ pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
             false if fs.source.tree().topics.contains_key(name) => {
                 format!("; --topic {name} lists the groups of that topic")
             }
-            false => String::new(),
+            false => "; without a name, the command lists all groups".to_owned(),
         };
         notes.extend(groups.groups.is_empty().then(|| format!("there is no group {name}{advice}")));
     } else if groups.groups.is_empty() && notes.is_empty() {

@@ -14,7 +14,7 @@ const PLACE_IDS: [&str; 7] = ["source", "sources", "destination", "mountpoint", 
 const CLIENT_FILES: [&str; 2] = [".properties", ".conf"];
 const DATA_FILES: [&str; 5] = [".log", ".tar", ".tgz", ".gz", ".zst"];
 
-pub(super) fn is_place(word: &str) -> bool {
+pub(in crate::cli) fn is_place(word: &str) -> bool {
     let path = Path::new(word);
     let is_new_path =
         word.starts_with(['.', '/']) && !path.exists() && path.parent().is_some_and(Path::is_dir);
@@ -81,6 +81,15 @@ pub(super) fn of_log(word: &str) -> Option<[String; 2]> {
     }
     let parent = parent.to_str().filter(|parent| !parent.is_empty()).unwrap_or(".");
     Some([parent.to_owned(), name(partition_of(path).filter(|_| path.is_dir())?)])
+}
+
+/// Returns the format of records that a file's name asks for.
+pub(super) fn format_of(file: &str) -> Option<&'static str> {
+    let extension = Path::new(file).extension()?;
+    ["jsonl", "csv", "tsv", "txt"]
+        .into_iter()
+        .find(|format| extension == *format)
+        .or((extension == "json").then_some("jsonl"))
 }
 
 fn partition_of(directory: &Path) -> Option<(String, i32)> {

@@ -7,18 +7,20 @@ use std::collections::{BTreeSet, HashSet};
 use clap::{Arg, Command};
 
 use super::kinds::is_place;
+use super::words::{are_akin, misspelled, stems, synonyms};
 use crate::cli::args::brief::{
     examples, is_own, is_spelled, operands, spelling, summary, visible_flags, with_value,
 };
 use crate::cli::args::overview::JOBS;
 use crate::config;
-use crate::fs::names::suggest::near;
 
 /// The flags and options that write or delete data, or that skip the question before it.
 pub(super) const CHANGING: [&str; 10] =
     ["append", "clear", "create", "discard", "execute", "forget", "keep", "rw", "tombstone", "yes"];
 /// These commands change files unless they get `--dry-run`.
-const REPAIRS: [&str; 5] = ["clean", "recover", "reindex", "salvage", "truncate"];
+pub(super) const REPAIRS: [&str; 5] = ["clean", "recover", "reindex", "salvage", "truncate"];
+/// These commands write without a plan.
+pub(in crate::cli) const WRITERS: [&str; 3] = ["append", "backup", "copy"];
 const MAX_SHOWN: usize = 4;
 
 // What a word counts, by where the help has it. In any other text it counts 1.
@@ -30,6 +32,8 @@ const IN_SUMMARY: f64 = 2.0;
 /// Options are many, and few are for newcomers.
 const OF_OPTION: f64 = 0.3;
 const OF_OWN_COMMAND: f64 = 2.0;
+const OF_OTHER_FLAG: f64 = 0.7;
+const OF_SYNONYM: f64 = 0.8;
 
 /// The parts of the help that may answer one command line.
 pub(in crate::cli) struct Index<'a> {
@@ -54,10 +58,7 @@ impl<'a> Index<'a> {
     /// `words` follow the program's name.
     pub(in crate::cli) fn new(topicfs: &'a Command, command: &'a Command, words: &'a [String]) -> Self {
         let mut index = Self { command, words, entries: Vec::new() };
-        // The flags of another job would mislead: `append` has `--header`, but doesn't print headers.
-        let jobs =
-            JOBS.iter().filter(|(_, names)| command.has_subcommands() || names.contains(&command.get_name()));
-        for other in jobs.flat_map(|(_, names)| *names).filter_map(|name| topicfs.find_subcommand(name)) {
+        for other in topicfs.get_subcommands().filter(|other| is_neighbour(command, other)) {
             index.add_command(other);
         }
         for option in config::option_words("").iter().filter(|option| !is_changing_option(option)) {
@@ -84,12 +85,16 @@ impl<'a> Index<'a> {
         for flag in visible_flags(command).filter(|flag| is_own(flag)) {
             let name = flag.get_long().unwrap_or_default();
             let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+            let texts: &[_] = match std::ptr::eq(command, self.command) {
+                true => &[(name, name_weight(name)), (&help, 1.0)],
+                false => &[(name, name_weight(name) * OF_OTHER_FLAG)],
+            };
             let users =
                 examples.iter().filter(|(line, _)| line.split(' ').any(|word| is_spelled(flag, word)));
             let shortest = users.map(|(line, _)| (*line).to_owned()).min_by_key(String::len);
             if let Some(line) = shortest.or_else(|| self.line_with(command, flag)) {
                 let remark = format!("{}: {}", spelling(flag), summary(flag));
-                self.add(Some(command), &line, &remark, &[(name, name_weight(name)), (&help, 1.0)]);
+                self.add(Some(command), &line, &remark, texts);
             }
         }
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -128,8 +133,11 @@ impl<'a> Index<'a> {
     fn is_harmless(&self, text: &str) -> bool {
         let was_typed = |name: &str| self.words.iter().any(|word| word.trim_start_matches('-') == name);
         let mut flags = text.split([' ', '`', ',', '.']).filter_map(|word| word.strip_prefix("--"));
-        // Nearly every copy creates its topic.
-        let is_usual = |flag: &str| flag == "create" && self.command.get_name() == "copy";
+        // Nearly every copy creates its topic, and `--prune` prints a plan.
+        let is_usual = |flag: &str| match flag {
+            "create" => text.starts_with("topicfs copy "),
+            _ => flag == "keep" && text.contains("--prune"),
+        };
         flags.all(|flag| is_usual(flag) || !CHANGING.contains(&flag) || flag != "execute" && was_typed(flag))
     }
 
@@ -139,17 +147,16 @@ impl<'a> Index<'a> {
         examples
     }
 
-    /// Returns the command or flag of which `typed` is a misspelling. A word of the help is none: `count` doesn't mean `mount`.
+    /// Returns the command or flag of which `typed` is a misspelling. A word of the help is none: `--keys` doesn't mean `--key`.
     pub(in crate::cli) fn mistyped(&self, typed: &str) -> Option<String> {
         let Some(word) = typed.strip_prefix("--") else {
-            let commands = || self.command.get_subcommands().map(Command::get_name);
-            let abbreviated = commands().find(|name| is_abbreviation(typed, name));
-            let meant = near(typed, commands()).or(abbreviated).filter(|_| !typed.starts_with('-'))?;
-            return (stems(typed) == stems(meant) || !self.has_word(typed)).then(|| meant.to_owned());
+            let meant = misspelled(typed, self.command.get_subcommands().map(Command::get_name))?;
+            return (meant != typed && (stems(typed) == stems(meant) || !self.has_word(typed)))
+                .then(|| meant.to_owned());
         };
-        let flags = visible_flags(self.command).filter_map(Arg::get_long);
-        let meant = near(word, flags).filter(|flag| !CHANGING.contains(flag) && !self.has_word(word))?;
-        Some(format!("--{meant}"))
+        let flags =
+            visible_flags(self.command).filter_map(Arg::get_long).filter(|flag| !CHANGING.contains(flag));
+        misspelled(word, flags).filter(|_| !self.has_word(word)).map(|meant| format!("--{meant}"))
     }
 
     fn has_word(&self, word: &str) -> bool {
@@ -157,16 +164,12 @@ impl<'a> Index<'a> {
         stems(word).iter().all(|stem| known().any(|(known, _)| known == stem))
     }
 
-    /// Returns the lines that fit the unknown word best. The usual examples fill up the list for a flag.
-    pub(in crate::cli) fn search(&self, typed: &str) -> Vec<String> {
-        let is_flag = typed.starts_with('-');
-        let hits = self.hits(typed);
-        let usual = if is_flag || hits.is_empty() { self.usual_examples() } else { Vec::new() };
-        let found = hits.into_iter().map(|entry| (entry.line.as_str(), entry.remark.as_str()));
+    /// Returns the lines that fit the unknown words best.
+    pub(in crate::cli) fn search(&self, typed: &[String]) -> Vec<String> {
         // Several commands share a flag, and an example may stand for a command and for several flags.
         let mut seen = HashSet::new();
         let mut is_new = |text| str::is_empty(text) || seen.insert(text);
-        let lines = found.chain(usual.iter().map(|example| split_remark(example)));
+        let lines = self.hits(typed).into_iter().map(|entry| (entry.line.as_str(), entry.remark.as_str()));
         let join = |(line, remark)| match (line, remark) {
             ("", text) | (text, "") => str::to_owned(text),
             _ => format!("{line}   # {remark}"),
@@ -175,18 +178,23 @@ impl<'a> Index<'a> {
     }
 
     /// Returns the entries that come near the best one, in the order of their scores.
-    fn hits(&self, typed: &str) -> Vec<&Entry<'a>> {
+    fn hits(&self, typed: &[String]) -> Vec<&Entry<'a>> {
         let mut scores = vec![0.0; self.entries.len()];
-        self.add_scores(typed, 1.0, &mut scores);
-        if !typed.starts_with('-') {
+        for word in typed {
+            self.add_scores(&stems(word), 1.0, &mut scores);
+            self.add_scores(&synonyms(word), OF_SYNONYM, &mut scores);
+        }
+        if self.command.has_subcommands() {
             // These words belong to an unknown command, as in `delete group` or `show --lag`.
             let phrase = self.words.iter().take_while(|word| !is_place(word)).take(2);
             let flags = self.words.iter().filter(|word| word.starts_with("--"));
-            for word in BTreeSet::from_iter(phrase.chain(flags)).into_iter().filter(|word| *word != typed) {
-                self.add_scores(word, 0.5, &mut scores);
+            for word in
+                BTreeSet::from_iter(phrase.chain(flags)).into_iter().filter(|word| !typed.contains(word))
+            {
+                self.add_scores(&stems(word), 0.5, &mut scores);
             }
         }
-        let least = scores.iter().copied().fold(0.0, f64::max) / 4.0;
+        let least = scores.iter().copied().fold(0.0, f64::max) / 3.0;
         let mut hits =
             Vec::from_iter(scores.into_iter().zip(&self.entries).filter(|(score, _)| *score > least));
         hits.sort_by(|(one, _), (other, _)| other.total_cmp(one));
@@ -194,13 +202,13 @@ impl<'a> Index<'a> {
     }
 
     /// A rare word counts more than a common one.
-    fn add_scores(&self, text: &str, factor: f64, scores: &mut [f64]) {
-        for stem in stems(text) {
-            let count = self.entries.iter().filter(|entry| entry.weight(&stem) > 0.0).count();
+    fn add_scores(&self, stems: &[String], factor: f64, scores: &mut [f64]) {
+        for stem in stems {
+            let count = self.entries.iter().filter(|entry| entry.weight(stem) > 0.0).count();
             let rarity = (self.entries.len() as f64 / (1.0 + count as f64)).ln();
             for (score, entry) in scores.iter_mut().zip(&self.entries) {
                 let is_own = entry.command.is_some_and(|command| std::ptr::eq(command, self.command));
-                *score += factor * rarity * entry.weight(&stem) * if is_own { OF_OWN_COMMAND } else { 1.0 };
+                *score += factor * rarity * entry.weight(stem) * if is_own { OF_OWN_COMMAND } else { 1.0 };
             }
         }
     }
@@ -208,20 +216,21 @@ impl<'a> Index<'a> {
 
 impl Entry<'_> {
     fn weight(&self, stem: &str) -> f64 {
-        // `compress` also finds `compression`, and `timestamp` finds `time`.
-        let is_akin =
-            |own: &str| own.len().min(stem.len()) >= 3 && (own.starts_with(stem) || stem.starts_with(own));
-        let weights = self.stems.iter().filter(|(own, _)| own == stem || is_akin(own));
-        weights.map(|(own, weight)| if own == stem { *weight } else { weight / 3.0 }).fold(0.0, f64::max)
+        let weights = self.stems.iter().filter(|(own, _)| own == stem || are_akin(own, stem));
+        weights.map(|(own, weight)| if own == stem { *weight } else { weight / 2.0 }).fold(0.0, f64::max)
     }
 }
 
-/// Whether the word has the first letter of the name, and some of the others in their order, as `cp` has of `copy`.
-fn is_abbreviation(word: &str, name: &str) -> bool {
-    let mut letters = name.chars();
-    word.len() > 1
-        && word.get(..1) == name.get(..1)
-        && word.chars().all(|letter| letters.any(|own| own == letter))
+/// Whether the help of `other` may answer a mistake in `command`. That of another job would mislead: `append` has `--header`,
+/// but doesn't print headers.
+fn is_neighbour(command: &Command, other: &Command) -> bool {
+    let (name, other) = (command.get_name(), other.get_name());
+    let shares_job = JOBS.iter().any(|(_, names)| names.contains(&name) && names.contains(&other));
+    let writes = WRITERS.contains(&name) || name == "restore";
+    command.has_subcommands()
+        || name == other
+        || shares_job && !writes
+        || name == "verify" && REPAIRS.contains(&other)
 }
 
 pub(super) fn is_changing_option(option: &str) -> bool {
@@ -231,19 +240,6 @@ pub(super) fn is_changing_option(option: &str) -> bool {
 /// `offsets` says less about `--keep-offsets` than `count` says about `--count`.
 fn name_weight(name: &str) -> f64 {
     IN_NAME / stems(name).len().max(1) as f64
-}
-
-/// Returns the words of a text without their endings, so that `deleted` finds `delete`.
-fn stems(text: &str) -> Vec<String> {
-    let stem = |word: &str| {
-        let word = word.to_lowercase();
-        let shorter = ["ing", "ed", "es", "e", "s"].iter().filter_map(|ending| word.strip_suffix(ending));
-        shorter.into_iter().find(|stem| stem.len() >= 3).unwrap_or(&word).to_owned()
-    };
-    text.split(|letter: char| !letter.is_ascii_alphanumeric())
-        .filter(|word| word.len() > 1)
-        .map(stem)
-        .collect()
 }
 
 fn split_remark(example: &str) -> (&str, &str) {

@@ -1,30 +1,21 @@
 //! The commands and flags of kcat, kafkactl, rpk, kubectl and Kafka's own tools, each with what topicfs has in its place.
 
-use Effect::{Advice, Beginning, Command, Flags, Input, Name, Partition, Source};
+use Effect::{Advice, Beginning, Command, Flags, Input, Name, Output, Partition, Source};
 
-/// The first words of a line, and our command for them.
-pub(super) const COMMANDS: [(&[&str], &str); 6] = [
-    (&["topic consume", "consume", "read", "logs"], "cat"),
-    (&["topic produce", "produce", "send"], "append"),
-    (&["follow"], "tail"),
-    (&["search"], "grep"),
-    (
-        &[
-            "get consumer-groups",
-            "get cg",
-            "describe consumer-group",
-            "describe cg",
-            "reset offset",
-            "reset offsets",
-            "group seek",
-            "group list",
-            "group describe",
-            "consumer-groups",
-            "lag",
-        ],
-        "groups",
-    ),
-    (&["topic list", "topic describe", "list", "describe"], "topics"),
+/// The first words of a line, and our command for them. It may come with one flag.
+#[rustfmt::skip]
+pub(super) const COMMANDS: [(&str, &str); 11] = [
+    ("topic consume, console consumer, consume, read, logs, get, fetch, print, view, less", "cat"),
+    ("count, wc", "cat --count"),
+    ("topic produce, console producer, produce, send, write, publish, put, import, load", "append"),
+    ("follow, watch, stream", "tail -f"),
+    ("search, find", "grep"),
+    ("reset offset, reset offsets, group seek, consumer groups, consumers, group, lag", "groups"),
+    ("list, describe, partitions, stat, stats, status", "topics"),
+    ("cp", "copy"),
+    ("snapshots, runs", "backup --list"),
+    ("check, fsck, validate, doctor", "verify"),
+    ("compact", "clean"),
 ];
 
 /// The verbs with which other tools show topics and groups. Our commands do that by default.
@@ -47,6 +38,8 @@ pub(super) enum Effect {
     Beginning,
     /// The program that gives the value to standard input.
     Input(&'static str),
+    /// The value is the file for standard output.
+    Output,
     /// No line does the same.
     Advice(&'static str),
 }
@@ -73,22 +66,26 @@ pub(super) const HABITS: &[Habit] = &[
     (ALL, "--brokers --broker --bootstrap-server --bootstrap-servers --broker-list", "(?:kafka://)?(.+)", Source("kafka://$1")),
     (ALL, "--source --cluster --server --log-dirs --data-dir", ANY, Source("$0")),
     (ALL, "--destination --dest --target --include", ANY, Name),
-    ("copy backup restore", "--from", ".+://.+", Source("$0")),
-    ("copy backup restore", "--to", ".+://.+", Name),
+    ("copy backup restore", "--from", ".*/.*", Source("$0")),
+    ("copy backup restore", "--to", ".*/.*", Name),
     ("backup", "--to --output -r --repo", ANY, Name),
+    ("backup", "-o", "[^=]*/[^=]*", Name),
     ("restore verify", "-r --repo", ANY, Source("$0")),
     (ALL, "-X", "brokers=(.+)", Source("kafka://$1")),
     (ALL, "--consumer.config --producer.config", ANY, Flags("--command-config $0")),
     ("groups verify", "-t --topics", ANY, Flags("--topic $0")),
     ("cat head tail grep append topics copy backup restore", "-t", "[^-].*", Name),
     (ALL, "--topic --topics", ANY, Name),
-    (RECORDS, "-p --partition", r"\d+(,\d+)*", Partition),
+    ("cat head tail grep append groups copy truncate", "-p --partition", r"\d+(,\d+)*", Partition),
     (READ, "--partitions", r"\d+(,\d+)*", Partition),
     (READ, "-r --schema-registry --schema-registry-url", ".+:.+", Flags("--decoded -o schema_registry=$0")),
     (ALL, "--schema-registry --schema-registry-url", ANY, Flags("-o schema_registry=$0")),
     (RECORDS, "--key-encoding", ANY, Flags("-o key=$0")),
     (RECORDS, "--value-encoding", ANY, Flags("-o value=$0")),
     (ALL, "-o --output --format -f", "json|json-raw|yaml", Flags("--json")),
+    (ALL, "-o --output --format", "wide|table", Flags("")),
+    (READ, "-o --output --out", r"[^=,]+\.(jsonl?|csv|tsv|txt|log)", Output),
+    (READ, "--format --key-format --value-format", "avro|protobuf|proto", Flags("--decoded")),
     (ALL, "-J", NO_VALUE, Flags("--json")),
 
     (READ, "-e --exit -q -u", NO_VALUE, Flags("")),
@@ -102,13 +99,13 @@ pub(super) const HABITS: &[Habit] = &[
     (READ, "-o --offset", r"e@(\d+)", Flags("--to @$1")),
     (READ, "-o --offset", r"@-(\w+)(:end)?", Flags("--from last-$1")),
     (READ, "--offset", ANY, Advice("--from and --to take offsets and times, and TOPIC/0 names a partition")),
-    (READ, "--since", r"(\d+[a-z]+)+", Flags("--from last-$0")),
+    (READ, "--since --last --from", r"(\d+[a-z]+)+", Flags("--from last-$0")),
     (READ, "--until", r"(\d+[a-z]+)+", Flags("--to last-$0")),
     (READ, "--since --from-timestamp", r"\d+", Flags("--from @$0")),
     (READ, "--until --to-timestamp", r"\d+", Flags("--to @$0")),
     (READ, "--since --since-time --from-timestamp", ANY, Flags("--from $0")),
     (READ, "--until --to-timestamp", ANY, Flags("--to $0")),
-    ("cat head", "-c -n --num --max-messages --limit", ANY, Command("head", "-n $0")),
+    ("cat head", "-c -n --num --max --max-messages --limit", ANY, Command("head", "-n $0")),
     (PRINT, "--tail --last", ANY, Command("tail", "-n $0")),
     (READ, "-G -g --group", ANY, Flags("--from group-$0")),
     (READ, "--read-committed", NO_VALUE, Flags("--committed")),
@@ -125,6 +122,8 @@ pub(super) const HABITS: &[Habit] = &[
     (READ, "-s --key-deserializer --value-deserializer", NO_VALUE, Advice("-o key=long and -o value=int name plain types, and --decoded uses schemas")),
     (RECORDS, "--proto-file --protoset-file --key-proto-type --value-proto-type", NO_VALUE, Advice("-o schemas=DIRECTORY,value_schema=MESSAGE names a Protobuf type")),
 
+    ("cat", "-l", NO_VALUE, Flags("")),
+    ("grep", "--query --pattern --regex", ANY, Flags("-e $0")),
     ("grep", "-r -R -n -E -P -H -a --recursive --line-number --extended-regexp", NO_VALUE, Flags("")),
 
     ("append", "--separator", ANY, Flags("-K $0")),
@@ -132,8 +131,8 @@ pub(super) const HABITS: &[Habit] = &[
     ("append", "-H --header", "([^=:]+):([^=]*)", Flags("-H $1=$2")),
     ("append", "-z --compression", ANY, Flags("-o compression.type=$0")),
     ("append", "-v --value", ANY, Input("echo")),
-    ("append", "-l --file", ANY, Input("cat")),
-    ("append", "--null-value", NO_VALUE, Flags("--tombstone")),
+    ("append", "-l -f --file", ANY, Name),
+    ("append", "--null-value --null", NO_VALUE, Flags("--tombstone")),
     ("append", "-Z", NO_VALUE, Advice("`topicfs append --tombstone --key KEY SOURCE TOPIC` deletes a key")),
     ("append", "--input-format --json", NO_VALUE, Advice("--input json takes values, and --input jsonl whole records")),
 
@@ -146,6 +145,9 @@ pub(super) const HABITS: &[Habit] = &[
     ("groups", "--to", "end", Flags("--to latest")),
     ("groups", "--to-datetime", r"\d+", Flags("--to @$0")),
     ("groups", "--to-datetime --to-offset --offset", ANY, Flags("--to $0")),
+
+    ("clean recover reindex salvage truncate", "-n", NO_VALUE, Flags("--dry-run")),
+    ("mount", "-u", NO_VALUE, Command("umount", "")),
 
     (ALL, "--json", NO_VALUE, Advice("this command reports only as text")),
 ];

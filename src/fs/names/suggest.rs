@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 
-use crate::format::names::{Kind, PartitionDir};
+use crate::format::names::{Kind, PartitionDir, is_valid_topic};
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 
@@ -32,7 +32,12 @@ impl Fs {
     /// Returns a hint for a user who typed `path`; `None` if no existing name is similar.
     pub fn suggest(&self, path: &str) -> Option<String> {
         let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
-        let meant = as_on_disk(self, &names).or_else(|| below_the_only_partition(self, &names));
+        let exists = |path: &String| path.split(' ').all(|path| self.expand(path).is_ok());
+        let respellings =
+            [respelled(path), by_offset(&names), Some(path.replace(',', " ")).filter(|list| list != path)];
+        let meant = as_on_disk(self, &names)
+            .or_else(|| respellings.into_iter().flatten().find(exists))
+            .or_else(|| below_the_only_partition(self, &names));
         let older = || match names[..] {
             [topic, _, "by-time" | "by-key", _, ..] | [topic, "by-time" | "by-key", _, ..] => {
                 in_history(self, topic)
@@ -70,6 +75,26 @@ fn as_on_disk(fs: &Fs, names: &[&str]) -> Option<String> {
     let directory = format!("{}/{}", partition.topic, partition.partition);
     let path = [&[directory.as_str()], rest].concat().join("/");
     fs.expand(&path).is_ok().then_some(path)
+}
+
+/// Turns `orders:0`, `orders:0:42` and `orders-0@42` into paths. A topic's name has neither `:` nor `@`.
+pub(crate) fn respelled(name: &str) -> Option<String> {
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    let (rest, number) = name.rsplit_once([':', '@']).filter(|(_, number)| is_number(number))?;
+    match rest.rsplit_once([':', '-', '/']).filter(|(_, partition)| is_number(partition)) {
+        Some((topic, partition)) if is_valid_topic(topic) => {
+            Some(format!("{topic}/{partition}/by-offset/{number}"))
+        }
+        _ => is_valid_topic(rest).then(|| format!("{rest}/{number}")),
+    }
+}
+
+/// Turns `orders/0/42` into `orders/0/by-offset/42`.
+fn by_offset(names: &[&str]) -> Option<String> {
+    let [topic, partition, offset] = names else { return None };
+    offset
+        .starts_with(|digit: char| digit.is_ascii_digit())
+        .then(|| format!("{topic}/{partition}/by-offset/{offset}"))
 }
 
 /// Turns `log` or `7/log` into `orders/0/log`, if the source has only that partition.
