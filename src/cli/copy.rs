@@ -9,7 +9,7 @@ use serde_json::json;
 use super::args::CopyArgs;
 use super::choice::{report_filter, watch_filter};
 use super::job::{Interruption, load_sides};
-use super::messages::counted;
+use super::messages::{counted, with_causes};
 use super::report::{ReportArgs, print_json};
 use super::status::FOUND_WRONG;
 use super::{named, own, paths};
@@ -46,7 +46,13 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
         append,
         resume,
     };
-    let state = own::destination(&spec, &config, own::lock_for_mount)?.close_after(|destination| {
+    let destination = match own::destination(&spec, &config, own::lock_for_mount) {
+        Err(error) if is_new_directory(&spec) => {
+            anyhow::bail!("{}; --create makes a new data directory", with_causes(&error))
+        }
+        destination => destination?,
+    };
+    let state = destination.close_after(|destination| {
         interruption.observe(|observer| copy::run(&source, destination, topic, &request, observer))
     })?;
     report_filter(&source.condition);

@@ -141,14 +141,7 @@ pub fn main() -> ExitCode {
     let result = result.unwrap_or_else(|error| Ok(usage::report(&error, &typed())));
     match (result, output::failure()) {
         (Ok(code), None) => code,
-        (Err(error), None) => fail(
-            &Vec::from_iter(
-                [with_causes(&error)]
-                    .into_iter()
-                    .chain(habits::Guess::new(&typed()).and_then(|guess| guess.advice())),
-            )
-            .join("; "),
-        ),
+        (Err(error), None) => fail(&usage::with_advice(with_causes(&error), &typed())),
         (result, Some(unwritten)) => {
             // The command may have stopped because of the output, or for a reason of its own.
             let is_same = |error: &anyhow::Error| error.to_string() == unwritten.to_string();

@@ -25,7 +25,7 @@ pub(super) type Partitions = BTreeMap<String, Arc<Partition>>;
 pub(super) fn parse(text: &str) -> anyhow::Result<TopicPartition> {
     let parsed =
         text.rsplit_once('/').and_then(|(topic, number)| PartitionDir::parse(&format!("{topic}-{number}")));
-    Ok(parsed.ok_or_else(|| anyhow!("{text:?}: expected TOPIC/PARTITION"))?.partition)
+    Ok(parsed.ok_or_else(|| anyhow!("{text:?}: expected TOPIC/PARTITION, such as orders/0"))?.partition)
 }
 
 /// Like [`Catalog::rescue_advice`], for a command that changes data directories and has no catalog.

@@ -261,6 +261,7 @@ pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitC
     let near = match error {
         FsError::NotFound if path.ends_with(".parquet") => Some(PARQUET_ADVICE.to_owned()),
         FsError::NotFound | FsError::NotADirectory => fs.why_missing(path).or_else(|| fs.suggest(path)),
+        FsError::IsADirectory => Some(instead_of_directory(fs, path)),
         _ => None,
     };
     let is_topic = matches!(error, FsError::NotFound) && !path.contains('/');
@@ -269,4 +270,13 @@ pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitC
     let Some(near) = near else { return report_path_error(path, error) };
     eprintln!("topicfs: {path}: {error}; {near}");
     ExitCode::from(FOUND_WRONG)
+}
+
+/// A range of offsets or times is a directory, and with the extension of a format it is a file.
+fn instead_of_directory(fs: &Fs, path: &str) -> String {
+    let file = format!("{}.txt", path.trim_end_matches('/'));
+    match fs.resolve(&file) {
+        Ok(node) if node.format().is_some() => format!("its records are in {file}"),
+        _ => "`topicfs ls` lists it".to_owned(),
+    }
 }

@@ -37,6 +37,15 @@ pub(super) fn report(error: &clap::Error, words: &[String]) -> ExitCode {
     ExitCode::from(COULD_NOT_RUN)
 }
 
+/// Adds the corrected line to the error of a command that has run, unless the command has named that line itself.
+pub(super) fn with_advice(error: String, words: &[String]) -> String {
+    let is_news = |guess: &Guess| guess.line.as_ref().is_none_or(|line| !error.contains(line));
+    match Guess::new(words).filter(is_news).and_then(|guess| guess.advice()) {
+        Some(advice) => format!("{error}; {advice}"),
+        None => error,
+    }
+}
+
 /// Returns the command or subcommand with which the line begins.
 fn named_command<'a>(parent: &'a Command, words: &[String]) -> Option<&'a Command> {
     let (first, rest) = words.split_first()?;

@@ -70,7 +70,17 @@ fn directories_and_forgotten_words_get_a_suggestion() {
             1,
             "orders/lgo: no such file or directory; did you mean orders/log?".to_owned(),
         ),
-        ("cat data orders/1/segments", 1, "orders/1/segments: is a directory".to_owned()),
+        (
+            "cat data orders/1/segments",
+            1,
+            "orders/1/segments: is a directory; `topicfs ls` lists it".to_owned(),
+        ),
+        (
+            "cat data orders/1/by-offset/0..2",
+            1,
+            "orders/1/by-offset/0..2: is a directory; its records are in orders/1/by-offset/0..2.txt"
+                .to_owned(),
+        ),
         ("cat data", 2, needs("cat")),
         ("cat data/orders-0", 2, "missing: <PATHS>...; try `topicfs cat data orders/0`".to_owned()),
         ("tail orders/0/log", 2, needs("tail")),

@@ -105,11 +105,23 @@ fn a_cluster_gets_its_place_in_the_line() {
         ("copy kafka://127.0.0.1:1/orders data", "copy kafka://127.0.0.1:1 orders data"),
         ("cp kafka://127.0.0.1:1/orders ./new", "copy kafka://127.0.0.1:1 orders ./new"),
         ("mount data kafka://127.0.0.1:1", "mount kafka://127.0.0.1:1 data"),
+        ("restore --until now data kafka://127.0.0.1:1", "restore --to now data kafka://127.0.0.1:1"),
         ("restore --execute --target kafka://127.0.0.1:1 data", "restore data kafka://127.0.0.1:1"),
     ] {
         let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
         assert_eq!(offered(&said), [format!("topicfs {meant}")], "{said}");
     }
+}
+
+#[test]
+fn a_value_of_the_wrong_form_and_a_missing_destination_name_the_way_out() {
+    let home = sample::data();
+    says(&home, 2, "topicfs copy data orders ./new", "; --create makes a new data directory\n");
+    assert!(!home.path().join("new").exists());
+    says(&home, 2, "topicfs restore --rename new data kafka://127.0.0.1:1", "such as orders=orders-restored");
+    says(&home, 2, "topicfs truncate --dry-run --to 2 data orders:0", "such as orders/0");
+    let (_, said) = run(&home, 2, "mkdir mnt; topicfs mount mnt data");
+    assert_eq!(said.matches("topicfs mount data mnt").count(), 1, "{said}");
 }
 
 #[test]
@@ -122,7 +134,7 @@ fn an_unknown_word_is_looked_up_in_the_help() {
         ("repair data", "topicfs recover --dry-run "),
         ("tail --headers data orders", "topicfs tail -5 --pretty "),
         ("grep --header a=b data", " --in headers "),
-        ("restore --until now saved @", "topicfs restore --to TIME "),
+        ("restore --before now saved @", "topicfs restore --to TIME "),
         ("append --key-field id data orders", "jq -c '{key: .id, value: .}'"),
         ("groups --delete data", "kafka-consumer-groups --delete"),
         ("head --xyzzy data orders", "topicfs head --pretty "),

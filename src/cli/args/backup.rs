@@ -161,6 +161,6 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
 }
 
 fn renaming(text: &str) -> Result<(String, String), &'static str> {
-    let (old, new) = text.split_once('=').ok_or("expected OLD=NEW")?;
+    let (old, new) = text.split_once('=').ok_or("expected OLD=NEW, such as orders=orders-restored")?;
     Ok((old.to_owned(), new.to_owned()))
 }

@@ -105,6 +105,7 @@ pub(super) const HABITS: &[Habit] = &[
     (READ, "--until --to-timestamp", r"\d+", Flags("--to @$0")),
     (READ, "--since --since-time --from-timestamp", ANY, Flags("--from $0")),
     (READ, "--until --to-timestamp", ANY, Flags("--to $0")),
+    ("copy restore", "--until", ANY, Flags("--to $0")),
     ("cat head", "-c -n --num --max --max-messages --limit", ANY, Command("head", "-n $0")),
     (PRINT, "--tail --last", ANY, Command("tail", "-n $0")),
     (READ, "-G -g --group", ANY, Flags("--from group-$0")),
