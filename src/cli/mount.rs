@@ -156,8 +156,9 @@ fn swapped_arguments(source: &str, mountpoint: &Path, error: &MountError) -> Opt
         _ => false,
     };
     let text = if text.starts_with(CLUSTER_SCHEME) { Settings::shown_address(text) } else { text };
-    (is_swapped && !names_cluster(source))
-        .then(|| anyhow!("the source comes first, and then the mountpoint: `topicfs mount {text} {source}`"))
+    (is_swapped && !names_cluster(source)).then(|| {
+        anyhow!("the source comes first, and then the mountpoint; try `topicfs mount {text} {source}`")
+    })
 }
 
 /// Makes the paths of a SOURCE absolute. A comma separates two of them, unless the whole is an existing path. The address of a

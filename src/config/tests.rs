@@ -378,7 +378,7 @@ fn formats_of_the_command_line_override_the_file() {
         refused("formats=txt:%o"),
         "-o formats=txt:%o: `txt` is reserved by topicfs; choose another name"
     );
-    assert!(refused("formats=a:%x").starts_with("-o formats=a:%x: `%x` is no field"));
+    assert!(refused("formats=a:%x").starts_with("-o formats=a:%x: `%x` is not a field"));
 }
 
 #[test]

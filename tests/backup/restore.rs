@@ -282,6 +282,12 @@ fn the_printed_comparison_works(_: &mut Kafka, _: &str, session: &Session) {
 fn general_caveats_need_verbose(_: &mut Kafka, _: &str, session: &Session) {
     session.run("add brief 1 3; add terse 1 3; topicfs backup d b");
     session.says(0, "topicfs restore b $K", "doesn't know the configuration of brief, terse;");
+    for (flags, has_flink) in
+        [("", true), ("--rename terse=terse-2", false), ("--rename terse=terse-2 --keep-offsets", true)]
+    {
+        let said = session.run(&format!("topicfs restore b $K --verbose --rename brief=brief-2 {flags}"));
+        assert_eq!(said.contains("Flink"), has_flink, "{said}");
+    }
     for (flags, has_flink, has_quota) in [
         ("", false, false),
         ("--verbose", true, true),
@@ -294,12 +300,6 @@ fn general_caveats_need_verbose(_: &mut Kafka, _: &str, session: &Session) {
         assert_eq!([said.contains("Flink"), said.contains("quota")], [has_flink, has_quota], "{said}");
         assert!(has_flink || said.matches("--verbose").count() == 1, "{said}");
         assert!(!said.contains("Debezium"), "{said}");
-    }
-    for (flags, has_flink) in
-        [("", true), ("--rename terse=terse-2", false), ("--rename terse=terse-2 --keep-offsets", true)]
-    {
-        let said = session.run(&format!("topicfs restore b $K --verbose --rename brief=brief-2 {flags}"));
-        assert_eq!(said.contains("Flink"), has_flink, "{said}");
     }
     session.says(0, "add connect-offsets 1 1; topicfs restore d $K 'connect*'", "snapshot.mode=when_needed");
 }

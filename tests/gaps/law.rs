@@ -23,7 +23,7 @@ const JUDGES: [(&str, &str); 3] = [
     ("diff", "topicfs diff -o $O whole $S"),
     (
         "salvage",
-        "topicfs salvage --dry-run --option $O $S --out out > report; ! grep -E 'are missing|is lost|log begins' report",
+        "topicfs salvage --dry-run --option $O $S --out out > report; ! grep -E 'are missing|are lost|log begins' report",
     ),
 ];
 /// The reader that needs a broker.
