@@ -4,6 +4,7 @@
 //! `latest` and `subject:NAME` refuse it, except in an export, whose bytes must come back.
 
 use crate::decode::avro::container;
+use crate::decode::connect::may_be_envelope;
 use crate::decode::decoder::Way;
 use crate::decode::encoder::{Encoder, Line, with_window};
 use crate::decode::fault::Misfit;
@@ -208,7 +209,7 @@ impl Encoder {
         Ok(encoded)
     }
 
-    /// Warns of bytes that name no schema, if those of the topic do.
+    /// Warns of bytes that name no schema, if those of the topic do. A key in Kafka Connect's envelope contains its schema.
     pub(crate) fn check_unlike(&self, Input { part, bytes, line, .. }: Input<'_>) -> Outcome {
         let is_framed = Frame::of_prefix(part, bytes)
             .or_else(|| Frame::of_headers(part, bytes, line.headers.iter().copied()))
@@ -220,6 +221,17 @@ impl Encoder {
                     "the topic's {own}s have the schema {id}, but new ones are stored as they are, and consumers may fail on them; \
                      -o {own}_schema=latest encodes JSON"
                 )
+            });
+        } else if part == Part::Key
+            && !is_framed
+            && self.usage().of(part).has_envelopes()
+            && !may_be_envelope(bytes)
+        {
+            // Readers find such keys by their payload, so people expect to delete them by it.
+            self.warnings.add(part, Concern::Unlike, || {
+                "the topic's keys are in Kafka Connect's JSON envelope, but a new key is not. For Kafka it is another key, so its \
+                 value or tombstone replaces nothing. `topicfs cat --json --key KEY SOURCE TOPIC | jq -r .key` prints the whole key"
+                    .to_owned()
             });
         }
         Outcome::AsGiven
@@ -233,7 +245,10 @@ impl Encoder {
     /// Whether [`Self::check_unlike`] has nothing more to say.
     pub(crate) fn has_checked_unlike(&self, part: Part) -> bool {
         self.warnings.has(part, Concern::Unlike)
-            || self.known_usage().is_some_and(|usage| usage.of(part).ids().next().is_none())
+            || self.known_usage().is_some_and(|usage| {
+                usage.of(part).ids().next().is_none()
+                    && !(part == Part::Key && usage.of(part).has_envelopes())
+            })
     }
 
     /// Whether readers with the same options can decode the input as it is.

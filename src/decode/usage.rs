@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::decode::answers::TopicSchemas;
+use crate::decode::connect::payload_of_envelope;
 use crate::decode::framing::Frame;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::protobuf::split_name;
@@ -26,6 +27,8 @@ pub(super) struct PartUsage {
     pub(super) count: usize,
     /// How many of them have 16 bytes, like a binary UUID.
     of_16_bytes: usize,
+    /// How many of them are in Kafka Connect's JSON envelope.
+    envelopes: usize,
     /// One item for each that a schema describes, oldest first.
     pub(super) decoded: Vec<Choice>,
     /// The ids of those whose schema was not found.
@@ -67,6 +70,7 @@ impl<'a> Sampler<'a> {
             let Some(bytes) = part.of(record) else { continue };
             usage.count += 1;
             usage.of_16_bytes += usize::from(bytes.len() == 16);
+            usage.envelopes += usize::from(payload_of_envelope(bytes).is_some());
             let style = Style { is_readable: true, ..Style::default() };
             let reader = Reader { rule: self.schemas.rule(part), ..Reader::new(part, style, &find) };
             match reader.read(bytes, &record.headers.iter(), &mut Vec::new()) {
@@ -121,6 +125,10 @@ impl PartUsage {
 
     pub(super) const fn has_binary_uuids(&self) -> bool {
         2 * self.of_16_bytes > self.count
+    }
+
+    pub(super) const fn has_envelopes(&self) -> bool {
+        2 * self.envelopes > self.count
     }
 
     /// Returns the kind of the newest id.

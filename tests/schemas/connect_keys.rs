@@ -81,3 +81,24 @@ fn a_payload_is_found_in_any_partition_and_in_a_mount() {
     assert_eq!(mounted::read(&mount.path(r#"t/all/by-key/{"id":2}"#)), b"row");
     assert!(!mount.path(r#"t/all/by-key/{"id":4}"#).exists());
 }
+
+#[test]
+fn a_payload_that_is_appended_as_a_key_gets_a_warning_whose_advice_deletes_the_key() {
+    let (data, whole) = (Data::new(), envelope(&json!({"id": 5}), 0));
+    data.partition("t-0", [record(&whole, "row")]);
+    for (arguments, lines) in [
+        (r#"--tombstone --key '{"id":5}'"#, String::new()),
+        ("--input jsonl", r#"{"key":{"id":5}}"#.to_owned()),
+        ("-K '|'", format!("{whole}|first\n{{\"id\":5}}|second\n")),
+    ] {
+        let (code, said) = data.append(&format!("--strict {arguments} data t"), lines);
+        assert!(code == 2 && said.contains("Kafka Connect's JSON envelope"), "{arguments}: {said}");
+    }
+    let (code, said) = data.append(r#"--tombstone --key '{"id":5}' data t"#, "");
+    assert_eq!(code, 0, "{said}");
+    let advice = said.split('`').nth(1).unwrap().replace("KEY SOURCE TOPIC", r#"'{"id":5}' data t"#);
+    let printed = data.output(&advice);
+    let key = printed.lines().next().unwrap();
+    assert_eq!(data.append(&format!("--tombstone --key '{key}' data t"), ""), (0, String::new()));
+    assert_eq!(data.stored("t-0").last(), Some(&[Some(whole.into_bytes()), None]));
+}
