@@ -45,6 +45,8 @@ pub(crate) enum Concern {
 pub(crate) struct Warnings {
     /// Two bits for each concern.
     given: Cell<u64>,
+    /// The same bits, for the warnings that the current file has shown to be needless.
+    dismissed: Cell<u64>,
     new: RefCell<Vec<String>>,
 }
 
@@ -56,13 +58,17 @@ impl Warnings {
         }
     }
 
-    /// Prevents a warning that the input has shown to be needless.
+    /// Prevents a warning until the next file begins.
     pub(crate) fn dismiss(&self, part: Part, concern: Concern) {
-        self.given.set(self.given.get() | bit(part, concern));
+        self.dismissed.set(self.dismissed.get() | bit(part, concern));
+    }
+
+    pub(crate) fn begin_file(&self) {
+        self.dismissed.set(0);
     }
 
     pub(crate) fn has(&self, part: Part, concern: Concern) -> bool {
-        self.given.get() & bit(part, concern) != 0
+        (self.given.get() | self.dismissed.get()) & bit(part, concern) != 0
     }
 
     /// Returns the warnings since the last call.

@@ -228,6 +228,13 @@ fn the_advice_of_a_warning_works_and_clear_input_gets_none() {
 }
 
 #[test]
+fn an_export_without_keys_gets_its_warning_after_a_file_that_has_keys() {
+    let home = with_input(r#"{"Partition":0,"Offset":0,"Key":"k","Value":"v"}"#);
+    says(&home, 0, &format!("jq -c 'del(.Key)' input | {JSONL} input -"), "--print-keys");
+    assert_eq!(shown(&home), ["k=v", "-=v"]);
+}
+
+#[test]
 fn what_kafbat_ui_saves_is_refused_with_advice_that_works() {
     let home = with_input("{\n\t\"Offset\": 7,\n\t\"Key\": \"k\",\n\t\"Partition\": 0\n}");
     says(&home, 2, &format!("{JSONL} input"), "`jq -c '{Value: null} + .'`");

@@ -80,6 +80,7 @@ impl LineReader {
     /// Prepares for the next file. Warnings that were given are not repeated.
     pub(super) fn restart(&mut self) {
         self.table.restart();
+        self.types.encoder.warnings.begin_file();
         self.has_record = false;
     }
 
