@@ -133,11 +133,17 @@ pub fn main() -> ExitCode {
     if let Some(typed) = completion::typed_words(&words) {
         return completion::run(typed);
     }
-    let result = match helper_words(&words) {
+    let of_helper = helper_words(&words);
+    let result = match &of_helper {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
         None => parse(&words).map(|(topicfs, verified_topics)| dispatch(&topicfs, &verified_topics)),
     };
-    let typed = || Vec::from_iter(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
+    let typed = || {
+        // mount(8) names no command.
+        let command = of_helper.as_ref().map(|_| "mount".to_owned());
+        let rest = words.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
+        Vec::from_iter(command.into_iter().chain(rest))
+    };
     let result = result.unwrap_or_else(|error| Ok(usage::report(&error, &typed())));
     match (result, output::failure()) {
         (Ok(code), None) => code,

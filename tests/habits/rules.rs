@@ -106,6 +106,10 @@ fn a_cluster_gets_its_place_in_the_line() {
         ("cp kafka://127.0.0.1:1/orders ./new", "copy kafka://127.0.0.1:1 orders ./new"),
         ("mount data kafka://127.0.0.1:1", "mount kafka://127.0.0.1:1 data"),
         ("restore --until now data kafka://127.0.0.1:1", "restore --to now data kafka://127.0.0.1:1"),
+        (
+            "copy --until 1795391861 data t kafka://127.0.0.1:1",
+            "copy --to @1795391861 data t kafka://127.0.0.1:1",
+        ),
         ("restore --execute --target kafka://127.0.0.1:1 data", "restore data kafka://127.0.0.1:1"),
     ] {
         let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
@@ -118,10 +122,33 @@ fn a_value_of_the_wrong_form_and_a_missing_destination_name_the_way_out() {
     let home = sample::data();
     says(&home, 2, "topicfs copy data orders ./new", "; --create makes a new data directory\n");
     assert!(!home.path().join("new").exists());
+    assert_eq!(
+        run(&home, 0, "topicfs copy --create data orders ./new >&2; topicfs cat --count new orders").0,
+        "4259\n"
+    );
+    let (_, said) = run(&home, 1, "topicfs cat data orders/1/by-offset/0..2");
+    let (_, file) = said.split_once("its records are in ").unwrap();
+    assert_eq!(
+        quiet(&home, &format!("topicfs cat data {file}")),
+        quiet(&home, "topicfs head -n 2 data orders/1")
+    );
+    says(
+        &home,
+        2,
+        "topicfs append --null -k k data orders",
+        "found; --input nul reads values that end with a NUL byte\n",
+    );
     says(&home, 2, "topicfs restore --rename new data kafka://127.0.0.1:1", "such as orders=orders-restored");
     says(&home, 2, "topicfs truncate --dry-run --to 2 data orders:0", "such as orders/0");
     let (_, said) = run(&home, 2, "mkdir mnt; topicfs mount mnt data");
     assert_eq!(said.matches("topicfs mount data mnt").count(), 1, "{said}");
+}
+
+#[test]
+fn an_error_of_the_mount_helper_offers_no_other_command() {
+    let home = sample::data();
+    let (_, said) = run(&home, 2, "topicfs data $PWD/none -o ro");
+    assert!(said.contains("mkdir -p") && offered(&said).is_empty(), "{said}");
 }
 
 #[test]

@@ -85,7 +85,9 @@ pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
     let has_rows = groups.groups.iter().any(|lag| lag.with_pending().next().is_some());
     if !has_rows && !args.reset.is_wanted() && !args.reset.topics.is_empty() {
         let topics = args.reset.topics.join(", ");
-        notes.push(format!("found no committed offset and no assignment for {topics}"));
+        // Brokers leave out the groups and topics that the user may not describe.
+        let hidden = fs.source.services().coordinators.as_ref().map_or("", |_| " that this user may see");
+        notes.push(format!("found no committed offset and no assignment for {topics}{hidden}"));
     }
     notes.iter().for_each(|note| eprintln!("topicfs: {note}"));
 }

@@ -48,6 +48,7 @@ pub(super) enum Effect {
 pub(super) const KCAT: &str = "kcat";
 pub(super) const ALL: &str = "";
 const READ: &str = "cat head tail grep";
+const UNTIL: &str = "cat head tail grep copy restore";
 const PRINT: &str = "cat head tail";
 const RECORDS: &str = "cat head tail grep append";
 
@@ -100,12 +101,11 @@ pub(super) const HABITS: &[Habit] = &[
     (READ, "-o --offset", r"@-(\w+)(:end)?", Flags("--from last-$1")),
     (READ, "--offset", ANY, Advice("--from and --to take offsets and times, and TOPIC/0 names a partition")),
     (READ, "--since --last --from", r"(\d+[a-z]+)+", Flags("--from last-$0")),
-    (READ, "--until", r"(\d+[a-z]+)+", Flags("--to last-$0")),
+    (UNTIL, "--until", r"(\d+[a-z]+)+", Flags("--to last-$0")),
     (READ, "--since --from-timestamp", r"\d+", Flags("--from @$0")),
-    (READ, "--until --to-timestamp", r"\d+", Flags("--to @$0")),
+    (UNTIL, "--until --to-timestamp", r"\d+", Flags("--to @$0")),
     (READ, "--since --since-time --from-timestamp", ANY, Flags("--from $0")),
-    (READ, "--until --to-timestamp", ANY, Flags("--to $0")),
-    ("copy restore", "--until", ANY, Flags("--to $0")),
+    (UNTIL, "--until --to-timestamp", ANY, Flags("--to $0")),
     ("cat head", "-c -n --num --max --max-messages --limit", ANY, Command("head", "-n $0")),
     (PRINT, "--tail --last", ANY, Command("tail", "-n $0")),
     (READ, "-G -g --group", ANY, Flags("--from group-$0")),
@@ -133,7 +133,8 @@ pub(super) const HABITS: &[Habit] = &[
     ("append", "-z --compression", ANY, Flags("-o compression.type=$0")),
     ("append", "-v --value", ANY, Input("echo")),
     ("append", "-l -f --file", ANY, Name),
-    ("append", "--null-value --null", NO_VALUE, Flags("--tombstone")),
+    ("append", "--null-value", NO_VALUE, Flags("--tombstone")),
+    ("append", "--null", NO_VALUE, Advice("--input nul reads values that end with a NUL byte")),
     ("append", "-Z", NO_VALUE, Advice("`topicfs append --tombstone --key KEY SOURCE TOPIC` deletes a key")),
     ("append", "--input-format --json", NO_VALUE, Advice("--input json takes values, and --input jsonl whole records")),
 
