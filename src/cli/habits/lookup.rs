@@ -23,7 +23,7 @@ pub(super) const REPAIRS: [&str; 5] = ["clean", "recover", "reindex", "salvage",
 pub(in crate::cli) const WRITERS: [&str; 3] = ["append", "backup", "copy"];
 const MAX_SHOWN: usize = 4;
 
-// What a word counts, by where the help has it. In any other text it counts 1.
+// The weight of a matching word depends on where it stands in the help. The default weight is 1.
 const IN_NAME: f64 = 3.0;
 /// The remark of an example was written for this search.
 const IN_REMARK: f64 = 2.5;
@@ -221,8 +221,8 @@ impl Entry<'_> {
     }
 }
 
-/// Whether the help of `other` may answer a mistake in `command`. That of another job would mislead: `append` has `--header`,
-/// but doesn't print headers.
+/// Whether a mistake in `command` is also looked up in the help of `other`. An unrelated command would mislead: `append` has
+/// `--header`, but doesn't print headers.
 fn is_neighbour(command: &Command, other: &Command) -> bool {
     let (name, other) = (command.get_name(), other.get_name());
     let shares_job = JOBS.iter().any(|(_, names)| names.contains(&name) && names.contains(&other));

@@ -27,7 +27,7 @@ use lookup::REPAIRS;
 /// A value with one of these may be a secret, and messages end up in logs.
 const SECRET_MARKS: [&str; 6] = ["pass", "secret", "jaas", "user.info", "token", "key.pem"];
 
-/// What a wrong command line may have meant.
+/// The correction of a command line that has failed.
 pub(super) struct Guess {
     pub(super) command: String,
     /// The flags that no tool has, without their values.
