@@ -119,6 +119,9 @@ fn consumers_go_on_where_a_reset_has_put_them() {
         );
     }
     assert_eq!(run(place, 0, "topicfs groups $k new --summary > /dev/null").1, "");
+    kafka.run(&["create", boot, "unread", "1"]);
+    let said = run(place, 0, "topicfs groups $k new --topic unread").1;
+    assert!(said.contains("no assignment for unread that this user may see"), "{said}");
     assert!(
         run(place, 0, "topicfs cat $k groups.tsv")
             .0
