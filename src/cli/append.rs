@@ -65,7 +65,7 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let format = input_format(args, &target)?;
     let inputs = open_inputs(&args.files)?;
     let is_strict = args.strict || config.options.client.is_strict;
-    if let Some(warning) = table_warning(args, format) {
+    if let Some(warning) = compression_warning(args, format).or_else(|| table_warning(args, format)) {
         if is_strict {
             bail!("{}. Nothing was appended", LineError::Strict { warning });
         }
@@ -140,6 +140,19 @@ fn open_inputs(paths: &[PathBuf]) -> anyhow::Result<Vec<Input>> {
         })
     };
     if paths.is_empty() { Ok(vec![standard("")?]) } else { paths.iter().map(open).collect() }
+}
+
+/// Only a blob can be meant to stay compressed.
+fn compression_warning(args: &AppendArgs, format: LineFormat) -> Option<String> {
+    const EXTENSIONS: [&str; 7] = ["gz", "tgz", "zst", "bz2", "xz", "lz4", "zip"];
+    let is_compressed = |path: &&PathBuf| {
+        path.extension().is_some_and(|own| EXTENSIONS.iter().any(|name| own.eq_ignore_ascii_case(name)))
+    };
+    let path = args.files.iter().find(is_compressed).filter(|_| format != LineFormat::Blob)?;
+    Some(format!(
+        "{} seems to be compressed, and append doesn't decompress it; decompress it into a pipe, as with zcat",
+        path.display()
+    ))
 }
 
 /// A file's name selects no format. The lines of a table don't show that they have keys, so only its name can cause a warning.

@@ -301,6 +301,16 @@ fn a_file_that_cannot_be_read_fails_before_anything_is_created() {
 }
 
 #[test]
+fn a_compressed_file_gets_a_warning_unless_it_is_a_blob() {
+    let home = with_input("a\nb\n");
+    says(&home, 2, "gzip input; topicfs append --strict data t input.gz", "as with zcat");
+    run(&home, 0, "zcat input.gz | topicfs append --strict data t");
+    assert_eq!(shown(&home), ["-=a", "-=b"]);
+    run(&home, 0, "topicfs append --strict --input blob data t input.gz");
+    says(&home, 0, "topicfs append data t input.gz", "seems to be compressed");
+}
+
+#[test]
 fn a_named_source_can_be_strict() {
     let home = with_input("k:v\nno key\n");
     fs::create_dir(home.path().join("topicfs")).unwrap();
