@@ -137,6 +137,28 @@ fn a_glance_at_a_terabyte_takes_a_few_megabytes() {
 }
 
 #[test]
+fn programs_with_ubuntus_prefix_gnu_are_recognised() {
+    for (script, offset) in [
+        ("ln -s $(command -v cat) $w/gnucat && $w/gnucat $f | head -n 1", 0),
+        ("ln -s $(command -v head) $w/gnuhead && $w/gnuhead -n 1 $f", 0),
+        ("ln -s $(command -v ls) $w/gnuls && exec 3< $f && $w/gnuls -l $f >&2 && head -n 1 $f", 0),
+        ("ln -s $(command -v tail) $w/gnutail && $w/gnutail -n 1 $f", TERABYTE - 1),
+    ] {
+        let cluster = SimulatedCluster::computed(1, TERABYTE);
+        // The limit turns a download of the whole log into an error.
+        let Some(mounted) = Mounted::with(cluster.spec(), "download_limit=16M") else { return };
+        let output = run(script, mounted.point(), FILE, mounted.point());
+        assert!(
+            output.stdout == lines(offset..offset + 1).as_bytes(),
+            "{script}: {}",
+            describe_output(&output)
+        );
+        let fetched_bytes = cluster.take_traffic().batch_bytes;
+        assert!(fetched_bytes < 4 << 20, "{script}: {fetched_bytes} bytes");
+    }
+}
+
+#[test]
 fn a_seek_finds_the_true_end() {
     for tool @ (name, ..) in some_of(ENDS) {
         let Some(outcome) = Outcome::of(*tool, RECORDS, FETCH_BYTES) else { continue };

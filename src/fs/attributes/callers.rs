@@ -78,8 +78,18 @@ impl SizeNeed {
     }
 }
 
-/// Returns the name of the thread `caller`. `None` if the mount can't see it.
+/// Returns the name by which the program of the thread `caller` is recognised. `None` if the mount can't see it.
 pub(in crate::fs) fn name_of(caller: u32) -> Option<String> {
+    shown_name_of(caller).map(|name| usual_name(&name).to_owned())
+}
+
+/// Removes the prefix under which Ubuntu installs GNU's programs: `gnutail` is `tail`.
+pub(in crate::fs) fn usual_name(program: &str) -> &str {
+    program.strip_prefix("gnu").unwrap_or(program)
+}
+
+/// Returns the name of the thread `caller` as `ps` shows it, for messages.
+pub(super) fn shown_name_of(caller: u32) -> Option<String> {
     // Most requests ask for it, so it takes a single read.
     let mut name = [0; 64];
     let len = File::open(format!("/proc/{caller}/comm")).ok()?.read(&mut name).ok()?;

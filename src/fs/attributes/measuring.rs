@@ -69,7 +69,7 @@ impl SizeRequest<'_> {
         let Self { fs, call, node, caller, .. } = *self;
         let began = Instant::now();
         let wait = LazyCell::new(move || {
-            let program = callers::name_of(caller)
+            let program = callers::shown_name_of(caller)
                 .map_or_else(|| "an unknown program".to_owned(), |name| format!("{name} (pid {caller})"));
             let path =
                 path_of(call, node).unwrap_or_else(|| format!("a file in {}", node.directory_in_messages()));

@@ -7,7 +7,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use memchr::memmem;
 use parking_lot::Mutex;
 
-use crate::fs::attributes::callers::{name_of, proc_text};
+use crate::fs::attributes::callers::{name_of, proc_text, usual_name};
 use crate::fs::log_ends::options::TailOptions;
 
 /// The executable with all of uutils' programs is smaller.
@@ -70,7 +70,7 @@ fn with_tail_arguments<T>(caller: u32, work: fn(&[&str]) -> T) -> Option<T> {
     let (("tail", arguments)
     | ("busybox" | "coreutils", ["tail", arguments @ ..])
     | ("coreutils", ["--coreutils-prog-shebang=tail", _, arguments @ ..])) =
-        (program.rsplit('/').next()?, rest)
+        (usual_name(program.rsplit('/').next()?), rest)
     else {
         return None;
     };
