@@ -280,6 +280,10 @@ impl Filesystem for Adapter {
         let followers = self.followers.clone();
         self.serve(request, Operation::Read, ino, reply, move |fs, answer| {
             // The kernel names the lock owner in reads of a program, but not in those of its page cache.
+            if lock_owner.is_none() && fs.open_files.follow_file(handle.0).is_some() {
+                // This tells a program that uses sendfile(2) or splice(2) to use read(2). So it isn't counted as an error.
+                return answer.error(Errno::EINVAL);
+            }
             let read = if lock_owner.is_some() { Fs::read_for_program } else { Fs::read_for_page_cache };
             match call("read", ino.0, || read(fs, handle.0, offset, size, &|| answer.is_wanted())) {
                 Ok(Read::Bytes(bytes)) => {

@@ -1,13 +1,14 @@
 //! Programs that follow a growing file.
 
+use std::fs::{self, File};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::document::TableResults;
 use super::matrix::{self, Column, Group, Tool};
-use super::script;
+use super::script::{self, describe_output};
 use crate::common::growing::Growing;
-use crate::common::mounted::{Mounted, PATIENCE, interruptible, is_root};
+use crate::common::mounted::{Mounted, PATIENCE, interruptible, is_root, wait_until};
 use crate::common::process::{Process, Run};
 use crate::common::reader::Reader;
 
@@ -132,4 +133,63 @@ fn programs_that_follow_a_growing_file_show_new_records() {
 #[test]
 fn programs_that_read_follow_show_new_records() {
     follow(matrix::FOLLOW, Column::Follow, &["t/0/by-offset/0../follow.jsonl"]);
+}
+
+fn mount_with_records() -> Option<(Growing, Mounted)> {
+    let mut growing = Growing::new();
+    growing.append(2);
+    let mounted = Mounted::new(growing.data())?;
+    Some((growing, mounted))
+}
+
+#[test]
+fn programs_that_load_all_of_follow_get_an_error() {
+    const NODE: &str = "greater than 2 GiB";
+    let Some((_growing, mounted)) = mount_with_records() else { return };
+    for (program, script, message) in [
+        ("node", "node -e 'fs.readFile(process.env.f, (error, data) => { if (error) throw error })'", NODE),
+        ("node", "node -e 'fs.readFileSync(process.env.f)'", NODE),
+        ("node", "node -e 'fs.promises.readFile(process.env.f)'", NODE),
+        ("python3", "python3 -c 'import mmap; mmap.mmap(0, 0, prot=mmap.PROT_READ)[0]' < $f", "[Errno 12]"),
+    ] {
+        if script::is_installed(program) {
+            let output = script::run(script, mounted.point(), "t/0/by-offset/0../follow", mounted.point());
+            let has_message = String::from_utf8_lossy(&output.stderr).contains(message);
+            assert!(output.status.code() == Some(1) && has_message, "{script}: {}", describe_output(&output));
+        }
+    }
+}
+
+#[test]
+fn follow_has_no_exact_size_for_an_archive() {
+    let Some((_growing, mounted)) = mount_with_records() else { return };
+    let archive = |file| script::run("timeout 20 tar cf $w/x $f", mounted.point(), file, mounted.point());
+    let output = archive("t/0/follow");
+    assert!(describe_output(&output).contains("Operation not permitted"), "{}", describe_output(&output));
+    assert!(mounted.log().contains("use `log` or a range"), "{}", mounted.log());
+    for file in ["t/0/log", "t/0/by-offset/0..2.txt"] {
+        assert!(archive(file).status.success(), "{file}");
+    }
+}
+
+/// `sendfile` uses the size that the kernel has, and doesn't ask for it.
+#[test]
+fn sendfile_never_takes_follow_for_empty_while_others_use_it() {
+    let Some((_growing, mounted)) = mount_with_records() else { return };
+    let path = mounted.path("t/0/follow");
+    let copy = || {
+        let (_reader, pipe) = std::io::pipe().unwrap();
+        for _ in 0..300 {
+            let file = File::open(&path).unwrap();
+            assert_eq!(rustix::fs::sendfile(&pipe, &file, None, 4096), Err(rustix::io::Errno::INVAL));
+        }
+    };
+    std::thread::scope(|scope| {
+        let copiers = [scope.spawn(copy), scope.spawn(copy)];
+        while !copiers.iter().all(|copier| copier.is_finished()) {
+            fs::metadata(&path).unwrap();
+        }
+    });
+    wait_until("the closed file is empty", || fs::metadata(&path).unwrap().len() == 0);
+    assert!(!mounted.log().contains("WARN"), "{}", mounted.log());
 }

@@ -29,10 +29,6 @@ pub enum Column {
 pub enum Note {
     /// The tool relies on the size from before the file was opened.
     LooksFirst,
-    /// The kernel copies the data, and stops at the file's size.
-    KernelCopies,
-    /// The tool maps the file into memory, which fails for a file without a size.
-    Maps,
     /// The tool buffers its output.
     Buffers,
 }
@@ -44,12 +40,6 @@ pub const NOTES: &[(Note, &str)] = &[
         "Asks for the size before it opens the file, or without opening it. The size is an estimate until the file has been measured: \
          read the file once, or run `topicfs index`.",
     ),
-    (
-        Note::KernelCopies,
-        "Lets the kernel copy (`sendfile`, `splice`), which ends at the size of a file; `follow` has none. Prints nothing and ends. \
-         With a program before it that reads, it works: `cat follow.jsonl | ...` with GNU `cat`, or `tail -f tail.jsonl`.",
-    ),
-    (Note::Maps, "Maps the file, or takes a size of 0 for an empty file. `rg --no-mmap` works."),
     (
         Note::Buffers,
         "Works, but holds back what it has read until a buffer is full or more comes, as it does with a pipe. Programs that print each line at once have \
@@ -67,16 +57,12 @@ pub const DIFFERENCES: &[(&str, Column, Note)] = &[
     ("head -n", Column::Follow, Note::Buffers),
     ("tail -n +1 -f", Column::Follow, Note::Buffers),
     ("grep", Column::Follow, Note::Buffers),
-    ("rg --line-buffered", Column::Follow, Note::Maps),
-    ("busybox cat", Column::Follow, Note::KernelCopies),
     ("busybox tail -f", Column::Follow, Note::Buffers),
     ("busybox head", Column::Follow, Note::Buffers),
     ("busybox sed", Column::Follow, Note::Buffers),
     ("uutils wc", Column::Unmeasured, Note::LooksFirst),
     ("uutils du -b", Column::Unmeasured, Note::LooksFirst),
     ("uutils stat", Column::Unmeasured, Note::LooksFirst),
-    ("uutils cat", Column::Follow, Note::KernelCopies),
-    ("uutils tee", Column::Follow, Note::KernelCopies),
     ("uutils head", Column::Follow, Note::Buffers),
     ("uutils tail -f", Column::Follow, Note::Buffers),
 ];
@@ -425,6 +411,7 @@ const FOLLOW_GNU: &[Tool] = &[
     ("tail -n +1 -f", "tail", r#"exec tail -n +1 -f "$f""#),
     ("tee", "tee", r#"exec tee < "$f""#),
     ("dd", "dd", r#"exec dd if="$f" bs=64k status=none"#),
+    ("cp", "cp", r#"exec cp "$f" /dev/stdout"#),
     ("grep --line-buffered", "grep", r#"exec grep -a --line-buffered offset "$f""#),
     ("grep", "grep", r#"exec grep -a offset "$f""#),
     ("sed -u", "sed", r#"exec sed -u s/a/a/ "$f""#),
@@ -438,6 +425,13 @@ const FOLLOW_OTHERS: &[Tool] = &[
     ("jq --unbuffered", "jq", r#"exec jq -c --unbuffered . "$f""#),
     ("rg --no-mmap --line-buffered", "rg", r#"exec rg --no-config --no-mmap --line-buffered offset "$f""#),
     ("rg --line-buffered", "rg", r#"exec rg --no-config --line-buffered offset "$f""#),
+    ("rg --mmap --line-buffered", "rg", r#"exec rg --no-config --mmap --line-buffered offset "$f""#),
+    ("toybox cat", "toybox", r#"exec toybox cat "$f""#),
+    (
+        "node createReadStream",
+        "node",
+        r#"exec node -e 'fs.createReadStream(process.argv[1]).pipe(process.stdout)' "$f""#,
+    ),
     (
         "less",
         "less",
@@ -461,6 +455,7 @@ const FOLLOW_BUSYBOX: &[Tool] = &[
 
 const FOLLOW_UUTILS: &[Tool] = &[
     ("uutils cat", "coreutils", r#"exec coreutils cat "$f""#),
+    ("uutils cat <", "coreutils", r#"exec coreutils cat < "$f""#),
     ("uutils tail -f", "coreutils", r#"exec coreutils tail -n +1 -f "$f""#),
     ("uutils head", "coreutils", r#"exec coreutils head -n 1000 "$f""#),
     ("uutils tee", "coreutils", r#"exec coreutils tee < "$f""#),

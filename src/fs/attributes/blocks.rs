@@ -6,6 +6,7 @@
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::Validity;
 use crate::fs::attributes::callers::SizeNeed;
+use crate::fs::attributes::sizes::ENDLESS_BYTES;
 
 const BLOCK_BYTES: u64 = 512;
 
@@ -21,6 +22,8 @@ pub(crate) fn shown_to(caller: u32, attributes: Attributes) -> Attributes {
         SizeNeed::Exact if attributes.lasting == Validity::Changing => {
             Attributes { blocks: needed, ..attributes }
         }
+        // With fewer blocks, `cp` would search `follow` for holes, and fail because it can't seek.
+        _ if attributes.size == ENDLESS_BYTES => Attributes { blocks: needed, ..attributes },
         // An unknown program may add up disk space too.
         _ => Attributes { blocks: attributes.blocks.max(1), ..attributes },
     }

@@ -65,6 +65,10 @@ fn check_if_empty(
 
 fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attributes, FsError> {
     let node = fs.names.inodes.get(stat.ino)?;
+    // When `follow` ends, `tar` would fill the disk with zeros, up to the size of the open file.
+    if node.follow_start().is_some() && SizeNeed::of(stat.caller) == SizeNeed::Exact {
+        return Err(FsError::refused("`follow` never ends, so it has no exact size: use `log` or a range"));
+    }
     let is_open = fs.names.inodes.opens(stat.ino) > 0;
     let mut attributes = unmeasured(fs, call, stat.ino, stat.followed).map_err(|error| {
         // The kernel looks the name up again, and then gets its stand-in.

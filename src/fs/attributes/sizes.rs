@@ -7,11 +7,16 @@
 //!   is found. No answer may have a smaller guess than the one before, since that would end the copy.
 //! - If it is too large, the short read at the end of the file lowers it. Reads beyond the end fail, since the kernel
 //!   would fill their pages with zeros.
+//!
+//! `follow` can't be copied that way, since its bytes have no positions. With the size 0, the copy would end at once and
+//! without an error. So an open `follow` has `ENDLESS_BYTES`. Then the kernel asks for a page, that read fails with
+//! `EINVAL`, and programs fall back to read(2).
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -33,6 +38,10 @@ pub(super) const PAGE: u64 = 4096;
 /// By how much a read of the last known page raises the size. It has to wait until that much of the file is measured.
 const STEP: u64 = 8 * 1024 * 1024;
 
+/// The size of an open `follow`. No program can map or allocate this much. With a smaller size, `rg` would map the file
+/// and die of SIGBUS, and Node's `readFile` would return a part of a record.
+pub(super) const ENDLESS_BYTES: u64 = 1 << 60;
+
 /// How long after `open` a copy is expected to begin.
 const COPY_BEGINS: Duration = Duration::from_secs(1);
 
@@ -48,6 +57,8 @@ pub(crate) struct ReportedSizes {
     store: OnceLock<Box<Store>>,
     /// By inode number, until the kernel forgets the inode.
     files: Mutex<HashMap<u64, KernelSize>>,
+    /// How often any `follow` has been opened.
+    follow_opens: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -267,6 +278,12 @@ impl ReportedSizes {
             | Content::Dump(_)
             | Content::KeyHistory(_) => handle.content.size(Effort::Bytes(CHEAP_BYTES)).ok().flatten(),
             Content::Suspects(_) | Content::Manifest(_) => None,
+            // An answer with the size 0 may still be on its way to another program. The kernel drops that answer only
+            // if the size rises here, so each `open` reports a larger one.
+            Content::Follow(_) => {
+                let earlier_opens = self.follow_opens.fetch_add(1, Ordering::Relaxed);
+                return self.report(ino, ENDLESS_BYTES + earlier_opens + 1, 0);
+            }
             // These texts never change, so the look-up has returned the right size.
             Content::Bytes(_)
                 if handle.read_mode == ReadMode::Cached

@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use crate::decode::places::without_waiting;
 use crate::fs::attributes::caching::{ReadMode, Validity};
 use crate::fs::attributes::rights::disclosure;
+use crate::fs::attributes::sizes::ENDLESS_BYTES;
 use crate::fs::attributes::{Attributes, source_time};
 use crate::fs::call::Call;
 use crate::fs::content::{overview, texts};
@@ -134,7 +135,10 @@ fn attributes_once(
             attributes.set_size(text.map(|text| text.len() as u64));
         }
 
-        Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)) => {}
+        // All programs get the same size, since the kernel keeps only one for the inode.
+        Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)) => {
+            attributes.size = if fs.names.inodes.opens(ino) > 0 { ENDLESS_BYTES } else { 0 };
+        }
         // Always empty, so that programs have nothing to truncate and write at no offset.
         Node::Of(_, Item::Append(_)) | Node::TopicAppend(..) => attributes.mode = owner.append_mode,
         // A user who may append may also create directories.
