@@ -11,6 +11,8 @@ use crate::common::growing::Growing;
 use crate::common::mounted::{Mounted, PATIENCE, interruptible, is_root, wait_until};
 use crate::common::process::{Process, Run};
 use crate::common::reader::Reader;
+use crate::common::simulated::SimulatedCluster;
+use crate::common::simulated::computed::{BATCH_RECORDS, TERABYTE, lines};
 
 /// A program of the matrix that runs during the test.
 struct Running {
@@ -192,4 +194,30 @@ fn sendfile_never_takes_follow_for_empty_while_others_use_it() {
     });
     wait_until("the closed file is empty", || fs::metadata(&path).unwrap().len() == 0);
     assert!(!mounted.log().contains("WARN"), "{}", mounted.log());
+}
+
+/// The manual advises these commands in place of the `tail -f` of uutils. None of them needs inotify.
+#[test]
+fn the_remedies_for_uutils_tail_follow_a_terabyte_cheaply() {
+    for (program, script) in [
+        ("coreutils", "exec coreutils cat by-offset/last-10../follow.tsv"),
+        ("tail", "ln -s $(command -v tail) $w/gnutail && exec $w/gnutail -F tail.tsv"),
+    ] {
+        let cluster = SimulatedCluster::computed(1, TERABYTE);
+        let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+        if !script::is_installed(program) {
+            continue;
+        }
+        let scratch = tempfile::tempdir().unwrap();
+        let mut command = interruptible("sh");
+        command.args(["-c", script]).current_dir(mounted.path("t/0"));
+        command.env("w", scratch.path()).env("PATH", script::path());
+        let reader = Reader::spawn(&mut command, mounted.point());
+        for end in [TERABYTE, TERABYTE + BATCH_RECORDS] {
+            cluster.with(|state| state.logs[0].end = end);
+            wait_until(script, || reader.text() == lines(TERABYTE - 10..end));
+        }
+        let fetched_bytes = cluster.take_traffic().batch_bytes;
+        assert!(fetched_bytes < 4 << 20, "{script}: {fetched_bytes} bytes");
+    }
 }
