@@ -265,7 +265,8 @@ impl Fs {
         }
         // The file that `tail` gets has other positions than the log.
         if !out.is_empty() && !self.open_files.end_readers.contains(handle.ino) {
-            self.open_files.low_estimates.check_read(&handle.node, at + out.len() as u64);
+            let end = at + out.len() as u64;
+            self.open_files.low_estimates.check_read(&waiting.call, &self.contents, &handle.node, end);
         }
         Ok(Read::Bytes(out))
     }

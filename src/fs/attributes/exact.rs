@@ -81,7 +81,7 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
         return Ok(attributes);
     }
     let noted = |estimate| {
-        fs.open_files.low_estimates.note(&node, &estimate);
+        fs.open_files.low_estimates.note(call, &node, &estimate);
         estimate
     };
     match need_of(fs, stat, is_open) {

@@ -4,6 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::decode::places::without_waiting;
 use crate::fs::attributes::caching::{ReadMode, Validity};
+use crate::fs::attributes::growth::grows;
 use crate::fs::attributes::rights::disclosure;
 use crate::fs::attributes::sizes::ENDLESS_BYTES;
 use crate::fs::attributes::{Attributes, source_time};
@@ -229,16 +230,6 @@ fn written_below(call: &Call<'_>, key: &PartitionKey, end: Offset) -> Result<Sys
     let partition = call.partition(key)?;
     let last = partition.segments()?.iter().rev().find(|segment| segment.min_offset() < end);
     Ok(last.map_or(call.started, |segment| segment.modified().unwrap_or(UNIX_EPOCH)))
-}
-
-/// Whether this is a file that grows with the log.
-const fn grows(node: &Node) -> bool {
-    match node {
-        Node::Of(_, Item::Dump(_)) => true,
-        Node::Of(_, Item::Records(records)) => records.end.is_none(),
-        Node::OfAll(_, AllItem::Records(records)) => records.ends.is_none(),
-        _ => false,
-    }
 }
 
 /// Whether this is a text of topicfs that never changes while mounted.
