@@ -547,7 +547,7 @@ fn added_partitions_appear() {
     let (log, mut own) = (OpenFile::open(&case.mounted.path("t/all/log.jsonl")), case.open("log"));
     let tail = OpenFile::open(&case.mounted.path("t/all/tail.jsonl"));
     let mut second = Log::new(case.data.path(), "t-1");
-    assert_eq!(mounted::names(&case.mounted.path("t")), ["0", "1", "info", "info.json"]);
+    assert_eq!(mounted::names(&case.mounted.path("t")), ["0", "1", "README.txt", "info", "info.json"]);
     second.fill(2, "second");
     assert_shown(&case.mounted, &second, 0);
     case.log.fill(2, "grown");

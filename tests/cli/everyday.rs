@@ -31,7 +31,7 @@ fn a_topic_has_the_unlisted_names_of_all() {
     }
     assert_eq!(
         output(mount.point(), "test -f orders/follow; ls orders"),
-        "0\n1\n2\ngroups.tsv\ninfo\ninfo.json\n"
+        "0\n1\n2\nREADME.txt\ngroups.tsv\ninfo\ninfo.json\n"
     );
     for (named, file) in [("orders", "orders/all/log"), ("app-logs/", "app-logs/all/log")] {
         let file = mount.path(file).display().to_string();

@@ -44,6 +44,24 @@ fn globs_and_searches_meet_each_record_once() {
 }
 
 #[test]
+fn each_topic_lists_a_readme_whose_names_work() {
+    let data = sample::data();
+    let Some(mount) = Mounted::new(data.path().join("data")) else { return };
+    assert!(mounted::names(&mount.path("orders")).contains(&"README.txt".to_owned()));
+    let text = sh(mount.point(), "cat orders/README.txt").succeed();
+    assert_eq!(std::fs::metadata(mount.path("orders/README.txt")).unwrap().len(), text.len() as u64);
+    assert_eq!(sh(data.path(), "topicfs cat data orders/README.txt").succeed(), text);
+    let names = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()));
+    assert_eq!(names, ["log", "tail-10.jsonl", "follow", "by-key/KEY", "by-time/last-10m.txt"]);
+    for name in names.into_iter().chain(["../README.txt"]) {
+        assert!(mount.path("orders").join(name.replace("KEY", "order-5556")).is_file(), "{name}");
+    }
+    let printed = |path| sh(data.path(), &format!("topicfs cat data {path}")).succeed();
+    assert!(printed("'orders/*'") == printed("'orders/*/log'"));
+    assert!(!mount.path("orders/schemas/README.txt").exists());
+}
+
+#[test]
 fn du_tells_the_bytes_on_disk() {
     use std::os::unix::fs::MetadataExt;
     let data = sample::data();

@@ -51,7 +51,7 @@ fn decoded_shows_each_file_as_the_options_do() {
     }
     assert_eq!(mounted::read(&mount.path("t/0@decoded/by-offset/5")), order(1).value.unwrap());
     assert_eq!(mounted::read(&mount.path("t/0/head-1")), b"00000000010261020604ff6a\n");
-    assert_eq!(mounted::names(&mount.path("t")), ["0", "1", "info", "info.json"]);
+    assert_eq!(mounted::names(&mount.path("t")), ["0", "1", "README.txt", "info", "info.json"]);
     let followed =
         data.output(&format!("head -n 1 {}", mount.path("t/0@decoded/by-offset/3../follow").display()));
     assert_eq!(followed, format!("{ORDER_JSON}\n"));

@@ -300,7 +300,7 @@ fn mounting_on_a_directory_with_files_needs_an_option() {
     namespace.ok(ROOT, &mount("-o nonempty"));
     assert_eq!(
         namespace.ok(ROOT, r#"ls "$W/mnt/codec-none" && umount "$W/mnt" && ls "$W/mnt""#),
-        "0\n1\n2\ninfo\ninfo.json\nx\n"
+        "0\n1\n2\nREADME.txt\ninfo\ninfo.json\nx\n"
     );
 }
 

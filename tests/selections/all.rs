@@ -237,7 +237,7 @@ fn deleted_partitions_are_not_merged() {
     std::fs::rename(data.path().join("t-1"), data.path().join("t-1.0123456789abcdef0123456789abcdef-delete"))
         .unwrap();
     let fs = shown::open_default(data.path());
-    assert_eq!(shown::names(&fs, "t"), ["0", "1.delete", "info", "info.json"]);
+    assert_eq!(shown::names(&fs, "t"), ["0", "1.delete", "README.txt", "info", "info.json"]);
     assert_eq!(shown::read(&fs, "t/all/log"), b"10\n");
     assert_eq!(shown::names(&fs, "t/all"), ["by-key", "by-time", "log", "log.jsonl", "tail", "tail.jsonl"]);
     assert_eq!(shown::names(&fs, "t/all/by-time"), ["1970-01-01", "README.txt"]);

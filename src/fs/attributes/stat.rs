@@ -131,7 +131,7 @@ fn attributes_once(
         Node::Of(key, Item::Suspects) => {
             attributes.set_size(Content::Suspects(call.view(key)?).size(effort)?);
         }
-        Node::Schema(topic, name) => {
+        Node::Schema(topic, name) if !node.is_topic_readme() => {
             let text = without_waiting(|| schemas::text(call, topic, name)).transpose()?;
             attributes.set_size(text.map(|text| text.len() as u64));
         }
@@ -233,7 +233,7 @@ fn written_below(call: &Call<'_>, key: &PartitionKey, end: Offset) -> Result<Sys
 }
 
 /// Whether this is a text of topicfs that never changes while mounted.
-const fn is_fixed(node: &Node) -> bool {
+fn is_fixed(node: &Node) -> bool {
     match node {
         Node::Readme | Node::Ignore | Node::ControlFile(ControlFile::Version | ControlFile::Config) => true,
         Node::Of(_, item) => matches!(
@@ -241,6 +241,6 @@ const fn is_fixed(node: &Node) -> bool {
             Item::ByOffsetReadme | Item::ByKeyReadme | Item::ByTimeReadme | Item::OffsetsReadme
         ),
         Node::OfAll(_, item) => matches!(item, AllItem::ByKeyReadme | AllItem::ByTimeReadme),
-        _ => false,
+        _ => node.is_topic_readme(),
     }
 }

@@ -87,7 +87,7 @@ Files of records have these extensions. They all work by name, even where ls doe
   .log                  whole batches: a valid segment
   .dump                 the output of kafka-dump-log --print-data-log
 
-by-offset/, by-key/, by-time/ and offsets/ have a README.txt of their own.
+Each topic, by-offset/, by-key/, by-time/ and offsets/ have a README.txt of their own.
 ";
 
 /// Adapts the text of `README.txt` to a live cluster, which has no files of a broker.
@@ -140,6 +140,20 @@ append.*
     text.push_str("!/[!.]*/\n");
     text
 }
+
+/// `README.txt` of a topic. It has no sample keys or values, since `grep -r` would find them in each topic.
+pub(super) const TOPIC: &str = "\
+This directory is a Kafka topic, and 0/, 1/ and so on are its partitions. These names show the records of all partitions.
+They work when you open them. ls does not list them, because grep -r would find each record twice, or wait for ever.
+
+  log                   all values, one per line;  log.jsonl  with key, headers, offset and time
+  tail-10.jsonl         the last ten records, or any other number
+  follow                new records as they arrive:  cat follow
+  by-key/KEY            the latest value of a key;  by-key/KEY.jsonl  all records with that key
+  by-time/last-10m.txt  the last ten minutes;  by-time/today.jsonl  the records of today
+
+The same names work in each partition, as in 0/log. ../README.txt explains all names.
+";
 
 /// `by-offset/README.txt`.
 pub const BY_OFFSET: &str = "\

@@ -237,6 +237,9 @@ fn topic_child(call: &Call<'_>, topic: &Arc<str>, name: &str) -> Result<Node, Fs
     if let Some(form) = find_name(IN_TOPIC, name) {
         return Ok(Node::TopicInfo(topic.clone(), form));
     }
+    if name == README {
+        return Ok(Node::topic_readme(topic));
+    }
     if name == TOPIC_GROUPS {
         return coordinators::groups_of_topic(call, topic).ok_or(FsError::NotFound);
     }
@@ -298,7 +301,9 @@ pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> O
         {
             false
         }
-        Node::Topic(_) if find_name(IN_TOPIC, name).is_some() || name == TOPIC_GROUPS => false,
+        Node::Topic(_) if find_name(IN_TOPIC, name).is_some() || [README, TOPIC_GROUPS].contains(&name) => {
+            false
+        }
         Node::Topic(_) if all::shortcut(call, parent, name).is_some() => {
             find_name(IN_PARTITION, name).is_some()
         }

@@ -25,6 +25,9 @@ pub use {FollowStart as Since, PeriodFile as Timed};
 /// Where a tail begins if that is found when it is opened: a look-up must not read records over the network.
 pub(crate) const AT_OPENING: Offset = Offset(i64::MAX);
 
+/// The path of a topic's `README.txt`, as seen from `schemas`. No name in that directory has a slash.
+const TOPIC_README: &str = "../README.txt";
+
 /// The inode number that FUSE prescribes for the root.
 pub const ROOT_INO: u64 = 1;
 
@@ -59,7 +62,7 @@ pub enum Node {
     OfAll(AllKey, AllItem),
     /// `schemas` of a topic.
     Schemas(Arc<str>),
-    /// A file in `schemas`: the topic, and the file's name.
+    /// A file in `schemas`: the topic, and the file's name. The name `../README.txt` stands for the topic's own `README.txt`.
     Schema(Arc<str>, Arc<str>),
     /// An append file of a topic.
     TopicAppend(Arc<str>, LineFormat),
@@ -394,6 +397,15 @@ pub enum RecordsKind {
 }
 
 impl Node {
+    /// Returns the node of a topic's `README.txt`. It has no variant of its own, since other programs match all variants.
+    pub(crate) fn topic_readme(topic: &Arc<str>) -> Self {
+        Self::Schema(topic.clone(), TOPIC_README.into())
+    }
+
+    pub(crate) fn is_topic_readme(&self) -> bool {
+        matches!(self, Self::Schema(_, name) if &**name == TOPIC_README)
+    }
+
     /// The name that this node stands in for, if it is a stand-in.
     pub(crate) const fn unreadable(&self) -> Option<&UnreadableName> {
         match self {
