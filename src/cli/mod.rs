@@ -105,6 +105,7 @@ mod splits;
 mod status;
 mod stream;
 pub mod tail;
+mod team;
 mod terminal;
 mod topics;
 pub mod truncate;

@@ -14,9 +14,10 @@ use super::messages::with_causes;
 use super::progress::{Audience, Display};
 use super::readers;
 use super::status::COULD_NOT_RUN;
-use super::{closed, own};
+use super::{closed, own, team};
 use crate::client::Settings;
 use crate::config::{Caller, Config, MountOptions};
+use crate::fs::attributes::rights::Team;
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
 use crate::fuse::{Adapter, forget, touch};
@@ -44,6 +45,7 @@ struct MountJob {
     source: String,
     mountpoint: PathBuf,
     config: Config,
+    team: Option<Team>,
     log: Log,
 }
 
@@ -61,7 +63,8 @@ pub fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
     let (source, mut config) = args.options.load_for(&args.source)?;
     config.mount.append |= args.rw;
     let log = Log { file: log_file(args.log_file.as_deref(), &config)?, level };
-    let job = prepare(&source, &args.mountpoint, config, log)?;
+    let team = team::of(&source, &config)?;
+    let job = prepare(&source, &args.mountpoint, config, team, log)?;
     if args.foreground { serve(job, Reporter::Foreground) } else { in_background(job) }
 }
 
@@ -74,7 +77,15 @@ pub fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = Config::load_for(&args.source, None, &args.options, caller)?;
     super::args::tunnel::warn_if_local(&source, &config);
     let log = Log { file: log_file(None, &config)?, level: None };
-    let job = prepare(&source, &args.mountpoint, config, log)?;
+    let team = match team::of(&source, &config) {
+        // The automounter may pass `gid=` to all file systems, and `-s` asks them to mount without an option that they can't obey.
+        Err(error) if args.sloppy => {
+            eprintln!("topicfs: ignored because of -s: {error}");
+            None
+        }
+        team => team?,
+    };
+    let job = prepare(&source, &args.mountpoint, config, team, log)?;
     if args.verbose {
         println!("topicfs: {} on {}", job.source, job.mountpoint.display());
     }
@@ -134,7 +145,13 @@ fn log_file(named: Option<&Path>, config: &Config) -> anyhow::Result<Option<std:
     named.or(config.mount.log_file.as_deref()).map(open_file).transpose()
 }
 
-fn prepare(source: &str, mountpoint: &Path, config: Config, log: Log) -> anyhow::Result<MountJob> {
+fn prepare(
+    source: &str,
+    mountpoint: &Path,
+    config: Config,
+    team: Option<Team>,
+    log: Log,
+) -> anyhow::Result<MountJob> {
     let options =
         MountpointOptions { allow_other: config.mount.allow_other, nonempty: config.mount.nonempty };
     let mountpoint = checks::mountpoint(mountpoint, options)
@@ -142,7 +159,7 @@ fn prepare(source: &str, mountpoint: &Path, config: Config, log: Log) -> anyhow:
     if let Some(dead) = &mountpoint.removed_mount {
         eprintln!("topicfs: removed the dead mount of {} from {}", dead.source, dead.point.display());
     }
-    Ok(MountJob { source: absolute(source)?, mountpoint: mountpoint.path, config, log })
+    Ok(MountJob { source: absolute(source)?, mountpoint: mountpoint.path, config, team, log })
 }
 
 /// Returns a better error if the refused mountpoint looks like a source.
@@ -263,7 +280,7 @@ fn until_unmounted(mounted: Mounted, reporter: Reporter) -> anyhow::Result<ExitC
 }
 
 fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>)> {
-    let MountJob { source, mountpoint, config, log } = job;
+    let MountJob { source, mountpoint, config, team, log } = job;
     let destination = log_destination(log.file, reporter);
     let hangup = match reporter {
         Reporter::Foreground => Hangup::Unmounts,
@@ -306,11 +323,14 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
         }
         let _ = serving.set(fs.clone());
     }
+    if let Some(team) = team {
+        fs.share_with(team);
+    }
     let MountOptions { allow_other, append: is_writable, .. } = config.mount;
     let plan = MountPlan { path: mountpoint, source_name: source, allow_other, is_writable };
     let mounted = signals.hold_during(|| mount(fs.clone(), &plan))?;
     tracing::info!("{} is mounted on {}", plan.source_name, plan.path.display());
-    let access = readers::Access { allow_other, follows_links: config.options.follow_symlinks };
+    let access = readers::Access { allow_other, team, follows_links: config.options.follow_symlinks };
     if let Some(line) = readers::line(&fs, &plan.path, access) {
         eprintln!("topicfs: {line}");
     }

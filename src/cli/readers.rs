@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::fs::attributes::rights::{Readers, User};
+use crate::fs::attributes::rights::{Readers, Team, User};
 use crate::fs::mounted::Fs;
 use crate::storage::files::attached;
 
@@ -12,6 +12,8 @@ use crate::storage::files::attached;
 pub(super) struct Access {
     /// Whether other users may access the mount.
     pub(super) allow_other: bool,
+    /// The group that the option `gid` names.
+    pub(super) team: Option<Team>,
     /// Whether symbolic links in the source are followed.
     pub(super) follows_links: bool,
 }
@@ -21,12 +23,24 @@ pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
     let accounts = Accounts::read();
     let names = |uid: u32| accounts.user(uid);
     let own = names(crate::mount::sys::effective_uid());
+    if let Some(Team { gid, may_write }) = access.team {
+        let members = accounts.members(gid);
+        let appending = match (fs.is_writable(), may_write) {
+            (false, _) => "",
+            (true, false) => "; they can't append without `-o allow_group_write`",
+            (true, true) => ", and append to it",
+        };
+        return Some(format!(
+            "{members} can read {} with the credentials of this mount{appending}",
+            point.display()
+        ));
+    }
     if !fs.source.has_local_files() {
         let line = format!("only {own} can read {}", point.display());
         return match access.allow_other {
             true => Some(format!(
                 "{line}: allow_other uses the permissions of the source's files, and a cluster has no files. Each user \
-                 can mount it with their own credentials"
+                 can mount it with their own credentials, or `-o gid=GROUP` lets a group read with yours"
             )),
             false => accounts
                 .behind_root()
@@ -39,7 +53,8 @@ pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
         let who = match is_tar {
             true => "all who may read the tar file".to_owned(),
             false => format!(
-                "only {own}: allow_other works for directories or for tar files, but not for buckets, backups or mixed sources"
+                "only {own}: allow_other alone works for directories or for tar files, but not for buckets, backups or mixed sources. \
+                 For a bucket, `-o gid=GROUP` lets a group read with your credentials"
             ),
         };
         return access.allow_other.then(|| format!("{} can be read by {who}", point.display()));
@@ -107,16 +122,18 @@ impl Accounts {
         name_in(&self.users, uid).unwrap_or_else(|| format!("user {uid}"))
     }
 
+    fn members(&self, gid: u32) -> String {
+        let name = name_in(&self.groups, gid).unwrap_or_else(|| gid.to_string());
+        format!("members of the group {name}")
+    }
+
     /// Formats readers, for example as `only root, kafka and members of the group kafka`.
     fn of(&self, readers: &Readers) -> String {
         if readers.everybody {
             return "everybody".to_owned();
         }
         let user = (readers.uid != 0).then(|| self.user(readers.uid));
-        let group = readers.gid.map(|gid| {
-            let name = name_in(&self.groups, gid).unwrap_or_else(|| gid.to_string());
-            format!("members of the group {name}")
-        });
+        let group = readers.gid.map(|gid| self.members(gid));
         match (user, group) {
             (Some(user), Some(group)) => format!("only root, {user} and {group}"),
             (Some(one), None) | (None, Some(one)) => format!("only root and {one}"),

@@ -26,6 +26,10 @@ pub struct ClientOptions {
     pub(crate) key_partitioner: Option<KeyHash>,
     /// Whether appended input that would cause a warning is refused. It holds for data directories too.
     pub(crate) is_strict: bool,
+    /// The name or number of the group whose members use a mount with these credentials. It holds for buckets too.
+    pub(crate) shared_with: Option<String>,
+    /// Whether that group may also write.
+    pub(crate) allow_group_write: bool,
 }
 
 impl ClientOptions {

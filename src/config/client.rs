@@ -82,6 +82,16 @@ pub(super) const SSH: Texts<Config> = Texts {
     },
 };
 
+pub(super) const GID: Texts<Config> = Texts {
+    syntax: "=GROUP",
+    is_list: false,
+    show: |config| config.options.client.shared_with.iter().cloned().collect(),
+    set: |config, group| {
+        config.options.client.shared_with = group.map(str::to_owned);
+        Ok(())
+    },
+};
+
 pub(super) const KEY_PARTITIONER: Kind<Config> = Kind::Choice(
     &["none", KeyHash::Murmur2.name(), KeyHash::Crc32.name(), KeyHash::Fnv1a.name()],
     |config| Some(config.options.client.key_partitioner.map_or("none", KeyHash::name)),

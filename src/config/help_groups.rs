@@ -12,6 +12,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
             "key",
             "value",
             "allow_other",
+            "gid",
             "nonempty",
         ],
     ),
@@ -88,6 +89,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
         "Appending, with --rw",
         &[
             "append",
+            "allow_group_write",
             "allow_delete",
             "allow_cluster_topics",
             "allow_create",

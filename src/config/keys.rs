@@ -409,6 +409,12 @@ pub(super) const KEYS: &[Key<Config>] = &[
         "let other users read what they may read in the source",
         of_mount!(Flag, mount.allow_other),
     ),
+    key("gid", "with allow_other: this Unix group may read a cluster or bucket", Kind::Texts(client::GID)),
+    key(
+        "allow_group_write",
+        "with --rw: the group of gid may also append",
+        of_mount!(Flag, options.client.allow_group_write),
+    ),
     key("nonempty", "mount on a directory that isn't empty", of_mount!(Flag, mount.nonempty)),
 ];
 

@@ -10,7 +10,7 @@ use crate::decode::TopicSchemas;
 use crate::fs::appending::Writing;
 use crate::fs::attributes::Owner;
 use crate::fs::attributes::profiles::Profiles;
-use crate::fs::attributes::rights::{Readers, Rights};
+use crate::fs::attributes::rights::{Readers, Rights, Team};
 use crate::fs::call::{Call, Listed};
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::not_text::NotText;
@@ -165,6 +165,11 @@ impl Fs {
     /// Returns who may list each directory that SOURCE names. Directories that don't answer are left out.
     pub fn readers(&self) -> Vec<Readers> {
         self.rights.readers(&self.call())
+    }
+
+    /// Opens the mount to a group. The source must be a cluster or a bucket, since the permissions of its files don't count any more.
+    pub(crate) fn share_with(&self, team: Team) {
+        self.rights.share_with(team);
     }
 
     /// Returns the formats. Their extensions are valid in names.

@@ -7,4 +7,5 @@ mod printable;
 pub mod provider;
 mod rights;
 mod secrets;
+mod team;
 pub mod trust;

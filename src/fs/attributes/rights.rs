@@ -1,4 +1,4 @@
-//! Decides which users may read a node. A user who can't read the source never gets access.
+//! Decides which users may read a node. A user who can't read the source gets access only as a member of a [`Team`].
 //!
 //! A mount that only its own user can access doesn't need this. With `allow_other` the kernel checks the owner, group
 //! and mode of each directory on the path to a node, and of the node itself. So each of them has the permissions that
@@ -12,6 +12,8 @@
 //! | a file in `segments/` or `dump/` | the source file |
 //! | `all/`, and files that show several partitions, such as `info` and `.topicfs/problems` | all these partitions, and all directories above them |
 //! | every node, if the source is made of tar files | all of these, and the directories above them |
+//!
+//! A cluster and a bucket have no such permissions. Only the user who mounted has access to them, and the [`Team`] if there is one.
 //!
 //! Where owner, group and mode can't express the permissions of the source, the node gives access to fewer people (see
 //! `permissions`). `disclosure` keeps details of closed topics out of the `info` of open ones.
@@ -49,17 +51,58 @@ pub(crate) struct Rights {
     permission_cache: PermissionCache,
     /// The user of this process.
     mounter: OnceLock<User>,
+    team: OnceLock<Team>,
+}
+
+/// A Unix group whose members use a cluster or a bucket with the credentials of the mount.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Team {
+    pub(crate) gid: u32,
+    pub(crate) may_write: bool,
+}
+
+impl Team {
+    /// Adds the group's permissions for `node` to those of the user who mounted.
+    fn admitted(self, owner: Owner, call: &Call<'_>, node: &Node) -> Owner {
+        let is_private = match node {
+            // The options name the owner's files, accounts and hosts.
+            Node::ControlFile(ControlFile::Config) => true,
+            // This file quotes refused input, which only writers may see.
+            Node::ControlFile(ControlFile::Problems) => call.is_writable && !self.may_write,
+            _ => false,
+        };
+        let with_group = |mode: u16, is_shared| if is_shared { mode | mode >> 3 } else { mode };
+        Owner {
+            uid: owner.uid,
+            gid: self.gid,
+            file_mode: with_group(owner.file_mode, !is_private),
+            dir_mode: with_group(owner.dir_mode, true),
+            append_mode: with_group(owner.append_mode, self.may_write),
+        }
+    }
 }
 
 impl Rights {
     pub(crate) fn new(owner: Owner) -> Self {
-        Self { owner, permission_cache: PermissionCache::default(), mounter: OnceLock::new() }
+        Self {
+            owner,
+            permission_cache: PermissionCache::default(),
+            mounter: OnceLock::new(),
+            team: OnceLock::new(),
+        }
+    }
+
+    pub(in crate::fs) fn share_with(&self, team: Team) {
+        let _ = self.team.set(team);
     }
 
     /// Returns the owner, group and mode that the kernel checks for `node`.
     pub(super) fn owner_of(&self, call: &Call<'_>, node: &Node) -> Owner {
         if call.options.access == Access::OwnerOnly {
             return self.owner;
+        }
+        if let Some(team) = self.team.get() {
+            return team.admitted(self.owner, call, node);
         }
         let rights = match node {
             _ if !call.source.archives.is_empty() => self.rights_of_archives(call),
