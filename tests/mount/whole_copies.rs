@@ -8,6 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::common::events::Log;
 use crate::common::mounted::{Mounted, has};
+use crate::common::process::Run;
+use crate::common::script::sh;
+use crate::common::simulated::SimulatedCluster;
 
 /// Programs that copy by sendfile(2) or copy_file_range(2), in which the kernel relies on the size of the last look-up.
 const COPIES: [&str; 5] = [
@@ -170,4 +173,21 @@ fn a_copy_fails_where_the_file_cannot_be_read() {
     let Some(mounted) = Mounted::with(data.path(), "on_damage=error") else { return };
     let (is_done, copied) = copy(&mounted, "busybox cat t/0/log > COPY", &data.path().join("copy"));
     assert!(!is_done, "a part of the file was copied without an error: {} bytes", copied.len());
+}
+
+#[test]
+fn git_adds_a_topic_of_a_cluster_and_listings_fetch_no_records() {
+    let cluster = SimulatedCluster::start(2, 0);
+    cluster.fill(0, 0..100, 10);
+    let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("git")) else { return };
+    sh(mounted.point(), "ls -lR t; find t -ls; du -s t").succeed();
+    assert_eq!(cluster.take_traffic().batch_bytes, 0);
+    let scratch = tempfile::tempdir().expect("a directory");
+    let topic = mounted.path("t");
+    let script = format!(
+        "set -e; git init -q --bare r; git --git-dir=r --work-tree={topic:?} add .
+        for file in 0/log 0/offsets/last-stable; do git --git-dir=r show :$file | cmp - {topic:?}/$file; done
+        git --git-dir=r show :0/info"
+    );
+    assert!(sh(scratch.path(), &script).succeed().contains("log end offset"));
 }

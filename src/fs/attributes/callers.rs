@@ -67,7 +67,7 @@ impl SizeNeed {
             // `touch` is also the thread of topicfs that reports growth.
             "sh" | "bash" | "dash" | "ash" | "zsh" | "fish" | "test" | "[" | "touch" => Self::Checks,
             "ls" | "du" | "find" | "stat" | "tree" | "eza" | "lsd" | "ncdu" => Self::Lists,
-            "tar" | "bsdtar" | "cpio" | "diff" => Self::Exact,
+            "tar" | "bsdtar" | "cpio" | "diff" | "git" => Self::Exact,
             _ => Self::ExactWhenOpen,
         }
     }
