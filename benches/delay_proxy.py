@@ -36,6 +36,8 @@ class DelayProxy:
         self._traffic = Traffic()
         self._round_trip_end = 0.0
         self._lock = threading.Lock()
+        self._clients: set[socket.socket] = set()
+        self._is_cut = False
         _spawn(self._accept, socket.create_server((HOST, port), backlog=4096), target_port)
 
     def take_traffic(self) -> Traffic:
@@ -52,12 +54,29 @@ class DelayProxy:
             if self._traffic.downloaded_bytes - before < 100_000:
                 return
 
+    @contextlib.contextmanager
+    def cut(self) -> Iterator[None]:
+        """Breaks all connections, and closes new ones at once."""
+        with self._lock:
+            self._is_cut = True
+            for client in self._clients:
+                with contextlib.suppress(OSError):
+                    client.shutdown(socket.SHUT_RDWR)
+        try:
+            yield
+        finally:
+            self._is_cut = False
+
     def _accept(self, listener: socket.socket, target_port: int) -> None:
         while True:
             _spawn(self._link, listener.accept()[0], target_port)
 
     def _link(self, client: socket.socket, target_port: int) -> None:
         with self._lock:
+            if self._is_cut:
+                client.close()
+                return
+            self._clients.add(client)
             self._traffic.new_connections += 1
             self.open_connections += 1
         time.sleep(self.round_trip_s)
@@ -66,6 +85,7 @@ class DelayProxy:
             _forward(self._requests(client), broker, self.round_trip_s / 2)
             answers.join()
         with self._lock:
+            self._clients.remove(client)
             self.open_connections -= 1
 
     def _requests(self, client: socket.socket) -> Iterator[bytes]:
