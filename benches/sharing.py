@@ -6,7 +6,8 @@
 The programs use mounts and commands that share one cache: near, at 40 ms, and on the broker's data directory. team/judge.py has the laws. Each breach is
 printed at once, and a summary follows. The exit code is 1 after a breach, and 2 if the run itself has failed.
 
-DIR must be new, and keeps the logs of the mounts and the broker. By default, a temporary directory is used and deleted. Environment variables:
+DIR must be new, and keeps the logs of the mounts and the broker, and the output of each program with a breach. By default, a temporary directory is used
+and deleted. Environment variables:
 
   TOPICFS                  the program (default `topicfs` in PATH). It is copied first, so you may rebuild it during the run
   TOPICFS_SHARING_SECONDS  the length of the run (default 3600)
@@ -94,7 +95,7 @@ def running(*works: Work) -> Iterator[None]:
 
 def keep_judging(ledger: Ledger, answers: "queue.SimpleQueue[Answer]", report: Report, stop: threading.Event) -> None:
     def judge_one(answer: Answer) -> None:
-        wait_until("the ledger is complete", lambda: ledger.is_complete_until(answer.ended_at + DISK_LAG_S))
+        wait_until("the ledger is complete", lambda: ledger.complete_until > answer.ended_at + DISK_LAG_S)
         with ledger.lock:
             findings = judge(ledger, answer)
         report.add(answer, findings)

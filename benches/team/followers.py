@@ -89,7 +89,8 @@ def _run(ledger: Ledger, answer: Answer, life_s: float, pause_s: float, stop: th
         collector.join()
         stderr.seek(0)
         answer.stderr = stderr.read()
-    if answer.status is None and answer.lines and not answer.lines[-1][0].endswith("\n"):
+    # A program that fails or is killed may stop within a line.
+    if answer.status != 0 and answer.lines and not answer.lines[-1][0].endswith("\n"):
         answer.lines.pop()
     answer.mount_log = answer.route.log_since(log_position)
 

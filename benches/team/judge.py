@@ -316,14 +316,20 @@ class Case:
 
     def _end(self, shown: list[Record], unread: list[Record]) -> Finding:
         answer = self.answer
-        if answer.status == 1:
+        if answer.status in (1, 2):
             if not shown and outage_between(self.ledger, answer.route, answer.started_at - FAILING_FAST_S, answer.ended_at):
                 return Finding(None, "a follower can't start in an outage")
-            is_overtaken = self.question.topic != Topic.COMPACTED and any(self._went_during_read(record) for record in unread)
-            if is_overtaken and (answer.is_command or REMOVED_IN_MOUNT.search(answer.stderr)):
+            if self._is_overtaken(shown, unread) and (answer.is_command or REMOVED_IN_MOUNT.search(answer.stderr)):
                 return Finding(None, "a follower ends, since records were deleted before it read them")
         last = f"its last record is {describe(shown[-1])}" if shown else "it has printed nothing"
         return Finding(5, f"ends: {_error_kind(answer)}", f"expected it to go on; {last}")
+
+    def _is_overtaken(self, shown: list[Record], unread: list[Record]) -> bool:
+        """Whether offsets were deleted that a follower had not passed. It can't know whether they held only markers and aborted records."""
+        last_shown = {record.partition: record for record in shown}.values()
+        # A marker is not in the ledger. It counts as deleted with the record before it.
+        following = [self.log.by_offset.get((record.partition, record.offset + 1), record) for record in last_shown]
+        return self.question.topic != Topic.COMPACTED and any(self._went_during_read(record) for record in unread + following)
 
 
 def _error_kind(answer: Answer) -> str:

@@ -95,6 +95,5 @@ class Ledger:
         self.events: Counter[str] = Counter()
         # When the last complete look at the broker began.
         self.observed_at = 0.0
-
-    def is_complete_until(self, time: float) -> bool:
-        return self.observed_at > time and all(log.sending_at > time for log in self.logs.values())
+        # All records that were sent before this time are acknowledged, and the observer has looked for them since.
+        self.complete_until = 0.0

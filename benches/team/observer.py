@@ -24,6 +24,7 @@ def keep_observing(ledger: Ledger, stop: threading.Event) -> None:
         with contextlib.suppress(OSError), socket.create_connection((HOST, PORT), STALL_S) as connection:
             while not stop.wait(PAUSE_S):
                 asked_at = time.time()
+                complete_until = min(asked_at, *(log.sending_at for log in ledger.logs.values()))
                 for topic in Topic:
                     for partition in range(PARTITIONS):
                         _observe(ledger, Connection(connection), topic, partition)
@@ -33,6 +34,7 @@ def keep_observing(ledger: Ledger, stop: threading.Event) -> None:
                         ledger.outages.append(Outage("no answer", is_far_only=False, start=answered_at, end=now))
                         ledger.events["seconds without an answer"] += round(now - answered_at)
                     ledger.observed_at = asked_at
+                    ledger.complete_until = complete_until
                 answered_at = now
 
 

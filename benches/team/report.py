@@ -36,9 +36,11 @@ class Report:
                 self._print_breach(answer, finding)
 
     def _print_breach(self, answer: Answer, finding: Finding) -> None:
+        output = answer.route.directory / f"answer-{self.answers.total()}.txt"
+        output.write_text("".join(line for line, _ in answer.lines))
         status = "killed" if answer.status is None else f"status {answer.status}"
         lines = [f"BREACH of law {finding.law}: {finding.kind}", shlex.join(answer.command)]
-        lines.append(f"from {clock(answer.started_at)} to {clock(answer.ended_at)} UTC, {status}, {len(answer.lines)} lines")
+        lines.append(f"from {clock(answer.started_at)} to {clock(answer.ended_at)} UTC, {status}, {len(answer.lines)} lines in {output}")
         lines += [finding.detail] if finding.detail else []
         outages = [outage for outage in self.ledger.outages if outage.start <= answer.ended_at and outage.end >= answer.started_at - 10]
         lines += [f"outage: {outage.name}, from {clock(outage.start)} to {clock(outage.end)}" for outage in outages]
