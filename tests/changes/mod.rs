@@ -6,3 +6,4 @@ mod follow;
 mod load;
 mod race;
 mod running_broker;
+mod sharing;

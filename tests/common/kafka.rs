@@ -277,13 +277,15 @@ impl Brokers {
     }
 }
 
+/// Returns a directory with Kafka's jars. `None` if they can't be downloaded.
+pub fn jars() -> Option<PathBuf> {
+    fetched_jars("tests/data/make/pom.xml", VERSION)
+}
+
 /// The class path for the driver.
 pub fn classes() -> Option<String> {
     static CLASSES: OnceLock<Option<String>> = OnceLock::new();
-    let made = || {
-        fetched_jars("tests/data/make/pom.xml", VERSION)
-            .map(|jars| format!("{}:{}/*", compiled_driver(&jars).display(), jars.display()))
-    };
+    let made = || jars().map(|jars| format!("{}:{}/*", compiled_driver(&jars).display(), jars.display()));
     let classes = CLASSES.get_or_init(made).clone();
     if classes.is_none() {
         skip("Kafka's jars are missing");
