@@ -128,13 +128,13 @@ def run(directory: Path) -> int:
     interval_s = READERS / RATE if RATE else 0
     readers = [functools.partial(keep_reading, ledger, routes, interval_s, answers.put, f"{SEED} reader {number}") for number in range(READERS)]
     followers = [functools.partial(keep_following, ledger, routes, answers.put, f"{SEED} follower {number}") for number in range(FOLLOWERS)]
+    applications = [Application(ledger, topic, f"{SEED} {topic.value}") for topic in Topic]
     deletions = functools.partial(delete_records, ledger, f"{SEED} deletions")
-    outages = functools.partial(cause_outages, ledger, broker, proxy, f"{SEED} outages")
+    outages = functools.partial(cause_outages, ledger, broker, proxy, applications, f"{SEED} outages")
 
     with contextlib.ExitStack() as stack:
         stack.enter_context(broker.running())
-        applications = [Application(ledger, topic, f"{SEED} {topic.value}").run for topic in Topic]
-        stack.enter_context(running(functools.partial(keep_observing, ledger), deletions, *applications))
+        stack.enter_context(running(functools.partial(keep_observing, ledger), deletions, *(application.run for application in applications)))
         wait_until("each partition has records", lambda: failed.is_set() or has_stable_records(ledger))
         for route in routes:
             stack.enter_context(route.mounted())

@@ -105,24 +105,53 @@ class Application:
         self.log = ledger.logs[topic]
         self.random = random.Random(seed)
         self.last_timestamp_ms = 0
-        common = CLIENT | {"enable.idempotence": True, "linger.ms": 2}
-        self.plain = Producer(common)
-        transactional = common | {"transaction.timeout.ms": 600_000, "compression.type": "gzip"}
-        self.transactional = [Producer(transactional | {"transactional.id": f"{topic.value}-{number}"}) for number in range(2)]
+        # The plain producer comes first.
+        self.producers: list[Producer] = []
         self.open: dict[Producer, Transaction] = {}
+        self.step_lock = threading.Lock()
 
     def run(self, stop: threading.Event) -> None:
-        for producer in self.transactional:
-            _retry(producer.init_transactions)
         while not stop.wait(self.random.uniform(0, 0.15)):
-            producer = self.random.choice([self.plain, *self.transactional])
-            if producer in self.open and self.random.random() < 0.4:
+            with self.step_lock:
+                self._step()
+
+    @contextlib.contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Commits what is to be committed, and drops the producers. Their successors abort the other transactions."""
+        with self.step_lock:
+            for producer in [producer for producer, transaction in self.open.items() if transaction.will_commit]:
                 self._end(producer)
-                continue
-            if producer is not self.plain and producer not in self.open:
-                producer.begin_transaction()
-                self.open[producer] = Transaction(will_commit=self.random.random() < 0.65)
-            self._append(producer)
+            unfinished = list(self.open.values())
+            self.open.clear()
+            self.producers.clear()
+            yield
+            for transaction in unfinished:
+                transaction.ending_at = time.time()
+
+    def _step(self) -> None:
+        if not self.producers:
+            self._connect()
+        producer = self.random.choice(self.producers)
+        if producer in self.open and self.random.random() < 0.4:
+            self._end(producer)
+            return
+        if producer is not self.producers[0] and producer not in self.open:
+            producer.begin_transaction()
+            self.open[producer] = Transaction(will_commit=self.random.random() < 0.65)
+        self._append(producer)
+
+    def _connect(self) -> None:
+        common = CLIENT | {"enable.idempotence": True, "linger.ms": 2}
+        transactional = common | {"transaction.timeout.ms": 600_000, "compression.type": "gzip"}
+
+        def add_transactional(timeout_s: float) -> None:
+            producer = Producer(transactional | {"transactional.id": f"{self.topic.value}-{len(self.producers)}"})
+            producer.init_transactions(timeout_s)
+            self.producers.append(producer)
+
+        self.producers.append(Producer(common))
+        for _ in range(2):
+            _retry(add_transactional)
 
     def _end(self, producer: Producer) -> None:
         transaction = self.open.pop(producer)
@@ -199,10 +228,20 @@ def delete_records(ledger: Ledger, seed: str, stop: threading.Event) -> None:
                 deleted.exception()
 
 
-def cause_outages(ledger: Ledger, broker: Broker, proxy: DelayProxy, seed: str, stop: threading.Event) -> None:
+def cause_outages(ledger: Ledger, broker: Broker, proxy: DelayProxy, applications: list[Application], seed: str, stop: threading.Event) -> None:
     """Takes turns with three kinds of outage. Some are shorter than the clients' timeout, and some are longer."""
+
+    @contextlib.contextmanager
+    def restart() -> Iterator[None]:
+        # A producer that has seen the broker restart may never finish its transaction.
+        with contextlib.ExitStack() as stack:
+            for application in applications:
+                stack.enter_context(application.stopped())
+            with broker.stopped():
+                yield
+
     numbers = random.Random(seed)
-    kinds = [("cut connections", proxy.cut, 10, 14), ("restarts", broker.stopped, 0, 2), ("freezes", broker.frozen, 2, 12)]
+    kinds = [("cut connections", proxy.cut, 10, 14), ("restarts", restart, 0, 2), ("freezes", broker.frozen, 2, 12)]
     count = 0
     # The first three follow each other closely, so that a short run has them all.
     while not stop.wait(numbers.uniform(15, 22) if count < len(kinds) else numbers.uniform(30, 120)):
