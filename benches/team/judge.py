@@ -28,6 +28,7 @@ FAILING_FAST_S = 2
 DISK_LAG_S = 2
 REPEAT_WARNING = "will print records again"
 MISSING = re.compile("No such file|no such|does not exist|doesn't exist")
+MERGED_AND_GROWING = re.compile(r"/all(@committed)?/(log|tail)(\.jsonl)?( |$)")
 REMOVED_IN_MOUNT = re.compile("Stale file handle|replaced while being copied|No such file")
 
 
@@ -88,6 +89,7 @@ class Case:
         self.log = ledger.logs[self.question.topic]
         self.lag_s = DISK_LAG_S if answer.route.kind == Kind.DIRECTORY else 0
         self.fresh_at = answer.started_at - FRESH_S
+        self.is_merged_and_growing = not answer.is_command and MERGED_AND_GROWING.search(" ".join(answer.command)) is not None
         self.had_outage = outage_between(ledger, answer.route, answer.started_at, answer.ended_at)
 
     def findings(self) -> Iterator[Finding]:
@@ -158,7 +160,10 @@ class Case:
     def _removed_during_read(self) -> list[Record]:
         """Returns the records of the file that may have been removed while the program ran."""
         records = [record for record in self._selected() if self._may_show(record, self.answer.ended_at)]
-        if self.question.most:
+        # `tail` of a merged log needs all of it, except in a command on a cluster (docs/reading.md).
+        is_cluster_command = self.answer.is_command and self.answer.route.kind != Kind.DIRECTORY
+        needs_all = self.question.partition is None and "/log" in self.answer.command[-1] and not is_cluster_command
+        if self.question.most and not needs_all:
             # A file of the last records reaches back no further than this.
             lasting = [record for record in records if self._was_there(record, self.fresh_at) and not self._may_lack(record, self.fresh_at)]
             if len(lasting) >= self.question.most:
@@ -219,7 +224,11 @@ class Case:
     def _has_enough(self, shown: list[Record], absent: list[Record], newest_lacking: Record) -> bool:
         """Whether a file of the last records may begin after `newest_lacking`."""
         counted = shown + [record for record in absent if self._went_during_read(record)]
-        return self.question.least is not None and sum(record.timestamp_ms > newest_lacking.timestamp_ms for record in counted) >= self.question.least
+        return self.question.least is not None and sum(self._may_come_after(record, newest_lacking) for record in counted) >= self.question.least
+
+    def _may_come_after(self, record: Record, other: Record) -> bool:
+        """A mount's `all/log` and `all/tail` add new records at the end, whatever their timestamps are (docs/names.md)."""
+        return record.timestamp_ms > other.timestamp_ms or self.is_merged_and_growing and not self._was_there(record, other.sent_at)
 
     def _size(self) -> Iterator[Finding]:
         size = int(self.answer.lines[0][0].split()[0])
@@ -227,8 +236,15 @@ class Case:
         positions = [0, *itertools.accumulate(len(record.value or "") + 1 for record in records)]
         due = sum(self._was_there(record, self.fresh_at) for record in records)
         gone = sum(self._may_lack(record, self.answer.ended_at) for record in records)
-        # The log start has moved wherever two neighbours were found to be gone at different times.
-        starts = [index for index in range(gone + 1) if index in (0, gone) or records[index - 1].gone_at != records[index].gone_at]
+
+        def may_begin_at(index: int) -> bool:
+            """The log start has stood between two neighbours that were found to be gone at different times. In an outage nobody sees it move."""
+            if index in (0, gone):
+                return True
+            record = records[index]
+            return records[index - 1].gone_at != record.gone_at or record.gone_at - record.seen_at > DISK_LAG_S
+
+        starts = list(filter(may_begin_at, range(gone + 1)))
         ends = [end for start in starts for end in range(start, len(positions)) if positions[end] - positions[start] == size]
         detail = f"got {size}, expected {positions[max(due, gone)] - positions[gone]} or a few records more"
         if not ends:

@@ -13,6 +13,7 @@ use super::paths::{file_to_print, open_for, paths_to_print, report_invalid_path,
 use super::pretty::Look;
 use super::status::FOUND_WRONG;
 use super::stream::{Stream, print_whole};
+use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_apart};
@@ -49,6 +50,7 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
         fs: &fs,
         print,
         look: Look::of(print),
+        repeated_path: None,
         code: ExitCode::SUCCESS,
         hint: None,
         has_header: false,
@@ -78,6 +80,8 @@ struct Cat<'a> {
     has_header: bool,
     /// The offsets of logs that have expired before they were printed.
     deleted: Arc<Mutex<Deletions>>,
+    /// The last path that was looked up a second time.
+    repeated_path: Option<String>,
 }
 
 impl Cat<'_> {
@@ -151,10 +155,13 @@ impl Cat<'_> {
         match read {
             Ok(()) if is_empty => self.explain_empty(file),
             Ok(()) => self.note_hint(file),
-            Err(ReadError::Fs(error)) => match is_empty.then(|| self.after_retention(file)).flatten() {
-                Some(renewed) => return Ok(Some(renewed)),
-                None => self.code = report_invalid_path(fs, &file.path, &error),
-            },
+            Err(ReadError::Fs(error)) => {
+                let renew = || self.after_retention(file).or_else(|| self.after_compaction(file, &error));
+                match is_empty.then(renew).flatten() {
+                    Some(renewed) => return Ok(Some(renewed)),
+                    None => self.code = report_invalid_path(fs, &file.path, &error),
+                }
+            }
             Err(ReadError::Write(error)) => return Err(error.into()),
         }
         Ok(None)
@@ -168,6 +175,14 @@ impl Cat<'_> {
         if self.hint.is_none() && std::io::stdout().is_terminal() {
             self.hint = self.look.schema_hint(self.fs, file);
         }
+    }
+
+    /// Looks a name up once more if the cleaner has outdated its file before it was opened. In a mount, the kernel does that.
+    fn after_compaction(&mut self, file: &ExistingPath, error: &FsError) -> Option<ExistingPath> {
+        let is_first = self.repeated_path.replace(file.path.clone()).as_ref() != Some(&file.path);
+        let is_outdated = matches!(error, FsError::UnknownHandle) && self.fs.has_first_records(&file.node);
+        let node = (is_first && is_outdated).then(|| self.fs.resolve(&file.path).ok())??;
+        Some(ExistingPath { path: file.path.clone(), node })
     }
 
     /// Looks a log up again. `None` unless retention has moved its start.

@@ -17,6 +17,7 @@ use crate::fs::gaps::Moment;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError};
+use crate::fs::open_files::follow::FollowRead;
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::watches::Watches;
 use crate::jobs::stream::Start;
@@ -106,6 +107,9 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
                 if has_earlier_lines && hint.is_none() {
                     hint = lines_hint(&fs, &shown, lines);
                 }
+                if args.follow {
+                    opened.follow_on(&fs);
+                }
                 followed.push(opened);
             }
             Err(ReadError::Fs(error)) => code = report_path_error(&opened.file.path, &error),
@@ -136,8 +140,7 @@ impl OpenFile<'_> {
     fn print_new(&mut self, fs: &Fs, mut title: Option<&str>) -> Result<(), ReadError> {
         let mut piece = Vec::new();
         loop {
-            piece.clear();
-            fs.read_content(&self.content, self.end, PIECE, &mut piece)?;
+            self.read_new(fs, &mut piece)?;
             if piece.is_empty() {
                 return Ok(());
             }
@@ -153,6 +156,29 @@ impl OpenFile<'_> {
             );
             self.out.write_all(&piece).map_err(ReadError::Write)?;
             self.end += piece.len() as u64;
+        }
+    }
+
+    /// Replaces `piece` by the next bytes. It is empty if there are none yet.
+    fn read_new(&self, fs: &Fs, piece: &mut Vec<u8>) -> Result<(), FsError> {
+        piece.clear();
+        let Content::Follow(file) = &self.content else {
+            return fs.read_content(&self.content, self.end, PIECE, piece);
+        };
+        loop {
+            match fs.read_follow(file, PIECE)? {
+                FollowRead::Bytes(bytes) => *piece = bytes,
+                FollowRead::Nothing(changes) if file.has_changed(changes) => continue,
+                FollowRead::Nothing(_) => {}
+            }
+            return Ok(());
+        }
+    }
+
+    /// Changes from a file that is printed to its end to the stream of its new records.
+    fn follow_on(&mut self, fs: &Fs) {
+        if let Some(stream) = fs.follow_after(&self.file.node, &self.content, self.end) {
+            self.content = stream;
         }
     }
 }
@@ -196,6 +222,7 @@ fn follow<'a>(
                 }
                 Err(ReadError::Write(error)) => write_error = Some(error),
             }
+            open.follow_on(fs);
             true
         });
         if let Some(error) = write_error {

@@ -169,7 +169,7 @@ impl Cluster {
             }
         }
         if self.settings().replica.is_some() {
-            for at in [At::End, At::Committed] {
+            for at in [At::Committed, At::End] {
                 self.make_readable(attempt, broker, at, wanted, &mut results)?;
             }
         }
@@ -238,11 +238,12 @@ impl At {
         }
     }
 
-    /// Places of one rank can share a request. Lower ranks are requested first.
+    /// Places of one rank can share a request. Lower ranks are requested first, so the end covers the markers of all
+    /// transactions below the last stable offset.
     const fn rank(self) -> u8 {
         match self {
-            Self::End => 0,
-            Self::Committed => 1,
+            Self::Committed => 0,
+            Self::End => 1,
             Self::MaxTimestamp => 2,
             Self::Time(_) => 3,
             Self::Start => 4,

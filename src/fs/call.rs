@@ -24,10 +24,12 @@ use crate::catalog::coordinators::Coordinators;
 use crate::catalog::{Catalog, Tree};
 use crate::fs::views::{OfTopic, Views};
 use crate::log::metadata::Cluster;
-use crate::log::partition::{Partition, look_at_all};
+use crate::log::partition::{ALL_OFFSETS, Partition, look_at_all};
 use crate::log::source::on_demand::{Detail, Visit};
 use crate::storage::watch::Watch;
 use crate::threads::signal::Signal;
+use crate::units::Offset;
+use crate::view::files::place::{LogChange, PlaceInLog};
 use crate::view::formats::format::{Format, Formats};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -189,6 +191,9 @@ impl Call<'_> {
             // A search that a broker's cleaner has overtaken doesn't prove that a record is absent.
             let is_doubtful = matches!(error, FsError::NotFound)
                 && self.listed.snapshots.borrow().values().any(|snapshot| snapshot.has_lost_segments());
+            if FsError::errno(&error) == libc::ESTALE {
+                self.settle_changed_partitions();
+            }
             self.look_again();
             if is_doubtful { FsError::UnknownHandle } else { error }
         };
@@ -200,6 +205,21 @@ impl Call<'_> {
             }
         }
         attempt()
+    }
+
+    /// An attempt may have failed at cached records that were lost and then compacted. The next one must not fail at the next such run.
+    fn settle_changed_partitions(&self) {
+        let snapshots = Vec::from_iter(self.listed.snapshots.borrow().values().cloned());
+        for snapshot in snapshots {
+            if let Some(history) = snapshot.partition.history()
+                && snapshot.generation().is_ok_and(|then| {
+                    snapshot.partition.untouched_since(then).is_ok_and(|from| from > Offset(0))
+                })
+            {
+                // The next attempt meets an outage itself.
+                let _ = history.settle_lost_runs(&[(&snapshot.partition, ALL_OFFSETS)], &|_| Offset(0));
+            }
+        }
     }
 
     /// Returns the schemas of a topic.
@@ -288,6 +308,25 @@ impl Call<'_> {
         }
         self.look_at_topic(&key.topic);
         Ok(labels.iter().map(|label| key.partition(label)).collect())
+    }
+
+    /// Returns the worst change that the logs have had since these places were taken. A log that is gone counts as rewritten.
+    pub(super) fn change_at(&self, places: &[PlaceInLog]) -> Result<LogChange, FsError> {
+        let tree = self.tree();
+        look_at_all(
+            places
+                .iter()
+                .map(|place| &*place.partition)
+                .filter(|one| places.len() > 1 && !one.has_far_files()),
+            Detail::Offsets,
+        );
+        let mut worst = LogChange::Harmless;
+        for place in places {
+            let listed = tree.partition(&place.partition.name.topic, &place.partition.label);
+            let is_listed = listed.is_some_and(|listed| Arc::ptr_eq(listed, &place.partition));
+            worst = worst.max(if is_listed { place.change()? } else { LogChange::Rewritten });
+        }
+        Ok(worst)
     }
 
     /// Tells a live cluster what the caller does, so that a walk over directories takes few requests.

@@ -29,6 +29,7 @@ impl Fs {
                 fs.source.close_idle(IDLE);
                 fs.contents.close_idle(IDLE);
                 fs.open_files.handles.expire_readers(IDLE);
+                fs.open_files.name_followers.forget_ended();
                 fs.views.shared.give_up_idle();
                 fs.coordinators.expire(IDLE_COORDINATORS);
                 fs.names.forgetting.forget_oldest();

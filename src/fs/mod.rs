@@ -15,7 +15,8 @@
 //!
 //! Each module imports only from those after it in this list:
 //!
-//! 1. `operations` has one method of `Fs` for each call of the kernel. `idle` closes unused files.
+//! 1. `operations` and `look_ups` have one method of `Fs` for each call of the kernel. `idle` closes unused files. `renewal` renews the cached
+//!    records of a cluster for a new reader.
 //! 2. Functions that need most parts take an `Fs`: they open a node, find its attributes, or report on the mount.
 //! 3. [`mounted`] has the type `Fs`, which holds the parts.
 //! 4. The parts own their methods: `Names`, `OpenFiles`, `ContentCache`, `Rights` and `Writing`. `silence` records
@@ -49,6 +50,7 @@ pub(crate) mod gaps;
 mod idle;
 mod key_partitions;
 mod log_ends;
+mod look_ups;
 mod metadata;
 pub mod metrics;
 pub mod mounted;
@@ -59,6 +61,7 @@ mod operations;
 pub mod options;
 mod released;
 mod remarks;
+mod renewal;
 pub mod request;
 mod sampling;
 mod schemas;

@@ -1,76 +1,42 @@
-//! The methods of [`Fs`] for the calls of the kernel. The methods for writing are in `appending/operations.rs`.
+//! The methods of [`Fs`] for the calls of the kernel. Look-ups are in `look_ups.rs`, and the methods for writing in
+//! `appending/operations.rs`.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use crate::fs::attributes::caching::{NAME_TTL, ReadMode, Validity};
+use crate::fs::attributes::caching::{ReadMode, Validity};
 use crate::fs::attributes::callers::{Purpose, SizeNeed};
 use crate::fs::attributes::forecast::Forecast;
 use crate::fs::attributes::profiles::Sampling;
 use crate::fs::attributes::sizes::Copied;
-use crate::fs::attributes::{Attributes, Owner, exact, stat, xattrs};
+use crate::fs::attributes::{Attributes, exact, stat, xattrs};
 use crate::fs::call::Call;
 use crate::fs::content::opening;
 use crate::fs::content::record::RecordContent;
 use crate::fs::error::FsError;
 use crate::fs::gaps::{self, Moment};
-use crate::fs::log_ends::program::is_named_tail;
+use crate::fs::log_ends::program::{follows_names, is_named_tail};
 use crate::fs::mounted::Fs;
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::node::{Item, Node};
-use crate::fs::names::{Names, current, lookup, unreadable};
+use crate::fs::names::reach::freshness_at_opening;
+use crate::fs::names::tails::begins_at_opening;
 use crate::fs::open_files::follow::{FollowFile, FollowRead};
 use crate::fs::open_files::handles::{Content, Handle, Read};
+use crate::fs::open_files::name_followers::{Course, report_change, resumed};
 use crate::fs::open_files::waiting::{IsWanted, NEAR_BYTES};
+use crate::fs::renewal;
 use crate::log::source::on_demand::{Visit, set_caller};
 use crate::storage::files::page_cache::PageCache;
 use crate::threads::allowance::{self, Allowance, Entered};
+use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::files::ahead::Reader;
-use crate::view::scope::{CHEAP_BYTES, Effort};
 
 impl Fs {
-    /// Looks up `name` in a directory. Returns the attributes, and how long the kernel may cache the name.
-    ///
-    /// # Errors
-    /// [`FsError::NotFound`], or if the source can't be read.
-    pub fn lookup(&self, parent: u64, name: &OsStr) -> Result<(Attributes, Duration), FsError> {
-        self.lookup_for(0, parent, name)
-    }
-
-    /// Like [`Self::lookup`], for the thread `caller`.
-    pub(crate) fn lookup_for(
-        &self,
-        caller: u32,
-        parent: u64,
-        name: &OsStr,
-    ) -> Result<(Attributes, Duration), FsError> {
-        if self.needs_own_inode(caller, parent, name)
-            && let Some(own) = self.defer_lookup(parent, name)
-        {
-            return Ok((own, self.name_ttl(parent, name)));
-        }
-        let call = self.call();
-        let directory = self.names.inodes.get(parent)?;
-        let answer = |node: Node| {
-            let ino = self.names.look_up(parent, &directory, name, &node);
-            self.names.tails.looked_up(&node);
-            let attributes = stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES));
-            attributes.inspect_err(|_| self.names.inodes.forget(ino, 1))
-        };
-        let mut attributes = call
-            .retry_if_source_changed(|| answer(unreadable::child_for(self, &call, caller, &directory, name)?))
-            .or_else(|error| answer(unreadable::stand_in(&call, &directory, name, error)?))?;
-        exact::take_size_of_open_text(self, &mut attributes);
-        // With a cached name, a program that has a tail open could get that one again, see `open_for`.
-        let name_ttl =
-            if self.has_uncached_name(attributes.ino) { Duration::ZERO } else { self.name_ttl(parent, name) };
-        Ok((self.open_files.reported_sizes.answer_unseen(attributes), name_ttl))
-    }
-
     /// Whether the thread `caller` may go by a guess that the kernel still has for an open file.
     pub(crate) fn may_use_guess(&self, caller: u32, ino: u64, purpose: Purpose) -> bool {
         self.open_files.reported_sizes.may_have_guess(ino)
@@ -83,11 +49,6 @@ impl Fs {
         // Another program may have got a newer size meanwhile.
         let size = self.open_files.reported_sizes.exact(attributes.ino).unwrap_or(0).max(attributes.size);
         Attributes { size, lasting: Validity::Changing, ..attributes }
-    }
-
-    /// Returns how long the kernel may cache a name at most.
-    pub(crate) fn name_ttl(&self, parent: u64, name: &OsStr) -> Duration {
-        if self.names_log(parent, name) { Duration::ZERO } else { NAME_TTL }
     }
 
     /// Notes the answer that the kernel gets to a look-up; `None` for an error.
@@ -114,29 +75,89 @@ impl Fs {
     }
 
     /// Like [`Self::open_node`], for the thread `caller`.
-    ///
-    /// `tail -F` opens its name again now and then, and starts anew if that fails. So if retention deletes records of
-    /// the tail between the look-up and this call, such a program gets the tail that it follows once more. A cached name
-    /// fails as usual, so that the kernel looks it up again. `tail` also gets its file once more during an outage.
     pub(crate) fn open_for(
         &self,
         caller: u32,
         ino: u64,
         is_wanted: IsWanted<'_>,
     ) -> Result<(u64, ReadMode), FsError> {
+        let call = self.call();
+        let node = self.names.inodes.get(ino)?;
         if let Some(text) = self.open_files.reported_sizes.take_promised(caller, ino) {
-            return Ok(self.add_handle(&self.call(), ino, self.names.inodes.get(ino)?, text));
+            return Ok(self.add_handle(&call, ino, node, text));
         }
-        if let Ok(node) = self.names.inodes.get(ino) {
-            current::forget_outdated(&self.call(), &self.open_files.handles, &node);
+        let reservations = &self.names.reservations;
+        if call.source.on_demand().is_some() && renewal::is_file_of_partitions(&node) {
+            renewal::forget_outdated(self, &call, &node);
+            reservations.reserve(caller, None, Node::clone(&node));
         }
-        if let Some(opened) = self.open_log_end(caller, ino, is_wanted)? {
-            return Ok(opened);
+        let _running = reservations.begin_request(caller, &node);
+        let course = self.open_files.name_followers.course(&call, caller, &node);
+        // A program that only compares inodes needs no new end, and must not fail in an outage.
+        let is_new = !matches!(course, Some(Course::ReadsOn(_)));
+        let _demand = is_new.then(|| freshness_at_opening(&node).demand());
+        let opened = match &course {
+            Some(Course::ReadsOn(open))
+                if open.node == node && !self.open_files.end_readers.contains(open.ino) =>
+            {
+                Ok(self.add_handle(&call, ino, node.clone(), open.content.clone()))
+            }
+            Some(Course::Resumes(places)) if resumed(&call, Node::clone(&node), places)? != *node => {
+                Err(FsError::UnknownHandle)
+            }
+            Some(Course::Resumes(_)) => self.open_shared(caller, ino, is_wanted),
+            _ => self
+                .open_log_end(caller, ino, is_wanted)
+                .transpose()
+                .unwrap_or_else(|| self.open_shared(caller, ino, is_wanted)),
+        };
+        reservations.end(caller, &node);
+        let (number, read_mode) = opened?;
+        if node.is_growing() {
+            self.note_follower(&call, caller, number, course)?;
         }
+        Ok((number, read_mode))
+    }
+
+    /// Notes the file from which `tail -F` prints from now on, unless it has only opened its name to compare the inode.
+    fn note_follower(
+        &self,
+        call: &Call<'_>,
+        caller: u32,
+        number: u64,
+        course: Option<Course>,
+    ) -> Result<(), FsError> {
+        let handle = self.open_files.handles.get(number)?;
+        let places = match course {
+            Some(Course::ReadsOn(_)) => return Ok(()),
+            None if !follows_names(caller) => return Ok(()),
+            None => None,
+            Some(course) => {
+                let starts = handle.content.first_places();
+                report_change(call, caller, &handle.node, &course, &starts);
+                matches!(course, Course::Resumes(_)).then_some(starts)
+            }
+        };
+        self.open_files.name_followers.follow(call, caller, (number, handle), places);
+        Ok(())
+    }
+
+    /// Opens a file that all programs share.
+    ///
+    /// A follower opens its name again now and then, and starts anew if that fails. So if retention deletes records of
+    /// the tail between the look-up and this call, it gets the tail that it follows once more. `tail` also gets its file
+    /// once more during an outage.
+    fn open_shared(
+        &self,
+        caller: u32,
+        ino: u64,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<(u64, ReadMode), FsError> {
+        renewal::settle_lost_records(self, &self.call(), &*self.names.inodes.get(ino)?)?;
         let opened = self.open_node(ino).or_else(|error| {
             let call = self.call();
             let followed = self.followed_tails(&call, caller, ino).first().copied();
-            let is_replaced = error.errno() == libc::ESTALE && self.has_uncached_name(ino);
+            let is_replaced = error.errno() == libc::ESTALE;
             let followed =
                 if is_replaced { followed } else { self.followed_in_outage(caller, ino, followed, &error) };
             let content = self.open_files.handles.content_of(|handle| Some(handle.ino) == followed);
@@ -172,13 +193,14 @@ impl Fs {
         replaced.or_else(|| own.find(|handle| handle.node == node).map(|handle| handle.ino))
     }
 
-    fn has_uncached_name(&self, ino: u64) -> bool {
-        self.names.inodes.get(ino).is_ok_and(|node| self.names.tails.has_uncached_name(&node))
-    }
-
+    /// Returns the inodes under which the process of `caller` has the name of `ino` open, and can read on.
     fn followed_tails(&self, call: &Call<'_>, caller: u32, ino: u64) -> Vec<u64> {
         let Ok(node) = self.names.inodes.get(ino) else { return Vec::new() };
-        self.names.tails.followed(call, &self.open_files.handles, caller, &node)
+        match self.open_files.name_followers.course(call, caller, &node) {
+            Some(Course::ReadsOn(open)) if !self.open_files.end_readers.contains(open.ino) => vec![open.ino],
+            Some(_) => Vec::new(),
+            None => self.names.tails.followed(call, &self.open_files.handles, caller, &node),
+        }
     }
 
     pub(super) fn add_handle(
@@ -195,7 +217,14 @@ impl Fs {
         let counts = self.topic_counts.of(node.topic().filter(|_| !node.is_dir()));
         let handle = Handle { ino, node, content, read_mode, reader: Reader::default(), counts };
         self.open_files.reported_sizes.report_first_size(call, &handle);
-        (self.open_files.handles.add(handle), read_mode)
+        if !begins_at_opening(&handle.node) {
+            return (self.open_files.handles.add(handle), read_mode);
+        }
+        // Programs that open such a tail at the same time may have found different starts.
+        let node = handle.node.clone();
+        let number = self.open_files.handles.add_sharing(handle);
+        self.contents.forget(|kept| *kept == *node);
+        (number, read_mode)
     }
 
     /// Notes the thread that has opened a handle, or that writes to it. 0 stands for one in another container.
@@ -210,6 +239,10 @@ impl Fs {
     /// Closes a handle.
     pub fn release(&self, number: u64) {
         let Some(handle) = self.open_files.handles.remove(number) else { return };
+        // A program that keeps looking up a tail while it has it open would otherwise never let it move up.
+        if let Some(opener) = self.names.tails.opener(number, &handle.node) {
+            self.names.reservations.end(opener, &handle.node);
+        }
         self.names.tails.released(number, &handle.node);
         if let (Content::Append(file), Some(writing)) = (&handle.content, self.writing.get()) {
             writing.finish(file, &handle.counts);
@@ -217,6 +250,7 @@ impl Fs {
         self.release_log_end(handle.ino);
         self.open_files.cut_copies.released(number);
         self.open_files.openers.released(number);
+        self.open_files.name_followers.released(number);
         self.open_files.growing.released(handle.ino);
         self.names.inodes.released(handle.ino);
         self.open_files.reported_sizes.released(handle.ino, number, || self.names.inodes.opens(handle.ino));
@@ -227,7 +261,8 @@ impl Fs {
     /// # Errors
     /// If the source can't be read.
     pub fn read(&self, handle: u64, at: u64, len: usize, is_wanted: IsWanted<'_>) -> Result<Read, FsError> {
-        let handle = self.handle_to_read(handle, at)?;
+        let number = handle;
+        let handle = self.handle_to_read(number, at)?;
         let waiting = self.waiting(is_wanted);
         let _allowance = self.allowance_of_read(&waiting.call, &handle, at);
         waiting.before_read(&handle, at)?;
@@ -238,7 +273,15 @@ impl Fs {
                     FollowRead::Nothing(seen) => Read::Waits(file.clone(), seen),
                 });
             }
-            content => content.read(&waiting.call, at, len)?,
+            content => match content.read(&waiting.call, at, len) {
+                // A failed read would end `tail -F`. Its next `fstat` fails instead, and it goes on in a new file.
+                Err(error)
+                    if error.errno() == libc::ESTALE && self.can_resume(&waiting.call, number, &handle) =>
+                {
+                    return Ok(Read::Bytes(ReplyBytes::default()));
+                }
+                read => read?,
+            },
         };
         // The page cache takes a short answer for the end, and doesn't read again.
         let is_at_end = out.len() < len && (out.is_empty() || handle.read_mode == ReadMode::Cached);
@@ -258,6 +301,12 @@ impl Fs {
             }
         }
         self.not_text.check(&waiting.call, &handle.node, Some(&handle.content), at, out.iter());
+        if let Some(follower) = self.open_files.name_followers.thread_of(number) {
+            let end = at + out.len() as u64;
+            let size = self.open_files.reported_sizes.last_exact(follower, handle.ino).map(|last| last.size);
+            let is_done = out.len() < len || size == Some(end);
+            self.open_files.name_followers.note_position(number, &handle, is_done.then_some(end));
+        }
         handle.counts.read_bytes.add(out.len() as u64);
         handle.reader.furthest.fetch_max(at + out.len() as u64, Ordering::Relaxed);
         if handle.read_mode == ReadMode::Cached {
@@ -269,6 +318,16 @@ impl Fs {
             self.open_files.low_estimates.check_read(&waiting.call, &self.contents, &handle.node, end);
         }
         Ok(Read::Bytes(out))
+    }
+
+    /// Whether `tail -F` prints from a handle that has to be replaced, and can go on exactly where it is. A program that reads
+    /// again instead has to get the error, or it would wait for ever.
+    fn can_resume(&self, call: &Call<'_>, number: u64, handle: &Handle) -> bool {
+        let followers = &self.open_files.name_followers;
+        let course = followers
+            .thread_at_first_failure(number)
+            .and_then(|thread| followers.course(&call.anew(), thread, &handle.node));
+        matches!(course, Some(Course::Resumes(_)))
     }
 
     /// Lifts `download_limit` for a program that streams, while the result is kept. Some files need the whole log for their first byte.
@@ -300,46 +359,6 @@ impl Fs {
             self.open_files.cut_copies.note_read(handle, at..end, len, file_end)?;
         }
         Ok(read)
-    }
-
-    /// Makes a provisional inode for a name, without a look at the source. `None` if the look-up has to go on.
-    pub(crate) fn defer_lookup(&self, parent: u64, name: &OsStr) -> Option<Attributes> {
-        let Names { inodes, deferred, .. } = &self.names;
-        let is_dir =
-            lookup::is_directory_name(&self.call(), &*inodes.get(parent).ok()?, &name.to_string_lossy())?;
-        let ino = deferred.add(inodes, parent, name, is_dir)?;
-        let attributes =
-            Attributes { is_dir, mode: 0, ..Attributes::new(ino, None, self.started, Owner::only(0, 0)) };
-        deferred.note_answer(parent, name, Some(&attributes));
-        Some(attributes)
-    }
-
-    /// Finds the node of a provisional inode for the thread `caller`. Does nothing for other inodes.
-    ///
-    /// # Errors
-    /// If the name doesn't exist, or the topics can't be listed.
-    pub(crate) fn finish_lookup(
-        &self,
-        caller: u32,
-        ino: u64,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<(), FsError> {
-        let Some(lookup) = self.names.deferred.pending(ino) else { return Ok(()) };
-        self.wait_before_lookup(lookup.parent, &lookup.name, is_wanted)?;
-        if !is_wanted() {
-            return Err(FsError::UnknownHandle);
-        }
-        let call = self.call();
-        let parent = self.names.inodes.get(lookup.parent)?;
-        let node = call
-            .retry_if_source_changed(|| unreadable::child_for(self, &call, caller, &parent, &lookup.name))
-            .or_else(|error| unreadable::stand_in(&call, &parent, &lookup.name, error))?;
-        // A new topic may have taken the name of a file in the root.
-        if node.is_dir() != lookup.is_dir {
-            return Err(FsError::UnknownHandle);
-        }
-        self.names.deferred.finish(&self.names.inodes, ino, node);
-        Ok(())
     }
 
     /// Reads up to `len` bytes without waiting.
@@ -375,12 +394,23 @@ impl Fs {
         purpose: Purpose,
         is_wanted: IsWanted<'_>,
     ) -> Result<Attributes, FsError> {
-        let followed = self.followed_tails(&self.call(), caller, ino);
+        let call = self.call();
+        let node = self.names.inodes.get(ino)?;
+        let _running = self.names.reservations.begin_request(caller, &node);
+        let name_followers = &self.open_files.name_followers;
+        let printed_from = name_followers.handle_of(caller, ino);
+        // After a failed `fstat`, `tail -F` opens the name again. A failed read would end it.
+        if printed_from.is_some()
+            && matches!(name_followers.course(&call, caller, &node), Some(Course::Resumes(_)))
+        {
+            return Err(FsError::UnknownHandle);
+        }
+        let followed = self.followed_tails(&call, caller, ino);
         let stat = |ino| {
             exact::stat_or_last(self, &exact::Stat { caller, ino, purpose, followed: &followed, is_wanted })
         };
         let attributes = match (stat(ino), followed.first()) {
-            // See `open_for`.
+            // See `open_shared`.
             (Err(error), Some(own)) if error.errno() == libc::ESTALE => stat(*own)?,
             (Err(error), replaced) => {
                 let own = self.followed_in_outage(caller, ino, replaced.copied(), &error);
@@ -388,6 +418,14 @@ impl Fs {
             }
             (Ok(attributes), _) => attributes,
         };
+        if let Some(number) = printed_from.filter(|_| purpose == Purpose::SeekFromEnd && attributes.is_sized)
+        {
+            name_followers.note_position(
+                number,
+                &self.open_files.handles.get(number)?,
+                Some(attributes.size),
+            );
+        }
         let usual_number = || self.names.shown_number(followed.first().copied().unwrap_or(ino));
         Ok(Attributes { ino: self.number_of_log_end(caller, ino).unwrap_or_else(usual_number), ..attributes })
     }
@@ -492,14 +530,6 @@ impl Fs {
     /// Returns the data directories that have stopped answering, and when their requests last failed.
     pub fn silent_directories(&self) -> Vec<(PathBuf, SystemTime)> {
         self.silences.all()
-    }
-
-    /// See [`current::forget_outdated_in`].
-    pub(crate) fn refresh_before_lookup(&self, caller: u32, parent: u64, name: &OsStr) {
-        if let Ok(parent) = self.names.inodes.get(parent) {
-            let name = name.to_string_lossy();
-            current::forget_outdated_in(&self.call(), &self.open_files.handles, caller, &parent, &name);
-        }
     }
 
     /// Waits for the index or the time that is needed to look up `name`.

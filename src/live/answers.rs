@@ -183,6 +183,7 @@ impl Answers {
     }
 
     pub(super) fn refusal(&self, question: Question, need: Need) -> Option<&Failure> {
+        let need = Need { not_before: None, ..need };
         let found = self.refusals.iter().find(|(refused, age, _)| *refused == question && age.meets(need));
         found.map(|(.., failure)| failure)
     }

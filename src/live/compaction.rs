@@ -11,6 +11,9 @@ use crate::live::runs::{Replica, Run};
 use crate::log::keys::Ranges;
 use crate::units::Offset;
 
+/// How long the records of a compacted topic are believed. Brokers look for logs to clean every 15 s, and find one less often.
+const CLEANER_INTERVAL: Duration = Duration::from_secs(60);
+
 /// An offset that a replica lacked at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Sighting {
@@ -70,4 +73,9 @@ impl Compaction {
         self.log_end = self.log_end.min(offset);
         self.rechecked = Rechecked::default();
     }
+}
+
+/// Whether a broker's cleaner has had time to run since records were fetched.
+pub(super) fn is_older_than_a_cleaning(fetched: SystemTime) -> bool {
+    !fetched.elapsed().is_ok_and(|age| age < CLEANER_INTERVAL)
 }

@@ -39,13 +39,15 @@ pub(super) struct OpenRun {
 
 impl OpenRun {
     /// Fetches the batches again, saves them, and reads from them.
-    fn restore(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+    pub(super) fn restore(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         let _one_at_a_time = self.run.restoring.lock();
         if self.run.read(&self.shared.cache, buffer, position)? {
             return Ok(());
         }
         allowance::spend(self.run.extent().len)?;
-        let bytes = Bytes::from(self.same_batches(self.run.extent())?);
+        let bytes =
+            self.same_batches(self.run.extent()).inspect_err(|failure| self.partition.note_failure(failure));
+        let bytes = Bytes::from(bytes?);
         self.shared.put_back(&self.partition, &self.run, &bytes)?;
         self.shared.restore_ahead(&self.partition, &self.run);
         copy_from(&bytes, buffer, position)
@@ -63,8 +65,7 @@ impl OpenRun {
             }
         }
         self.shared.note_other_batches(&others, &self.run);
-        let mut state = self.partition.state.lock();
-        state.version += u64::from(state.runs.drop_if(|run| run.number == self.run.number));
+        self.partition.drop_runs(std::slice::from_ref(&self.run));
         Err(Failure::gone())
     }
 

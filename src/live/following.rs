@@ -56,6 +56,8 @@ struct Member {
     paused: Option<(Instant, Pauses)>,
     /// The number of answers since the last one with records.
     idle_waits: u8,
+    /// The number of answers that have come after a reader had timed out.
+    recoveries: u32,
 }
 
 /// All that makes a reader look again when it changes.
@@ -66,6 +68,7 @@ struct Report {
     is_stable: bool,
     truncations: usize,
     is_refused: bool,
+    recoveries: u32,
     /// The number of partitions in the topic; 0 if it is gone.
     siblings: usize,
     /// The last stable offset may move a moment after the end, without an answer that says so. So while a transaction is open,
@@ -170,6 +173,7 @@ impl BrokerFollower {
                 reported: None,
                 paused: None,
                 idle_waits: 0,
+                recoveries: 0,
             }));
         }
         if self.members.is_empty() && joining == 0 {
@@ -259,6 +263,7 @@ impl Member {
             (None, if has_grown { 0 } else { self.idle_waits.saturating_add(1) });
         let mut state = self.partition.state.lock();
         state.follow_refusal = None;
+        self.recoveries = self.recoveries.wrapping_add(u32::from(std::mem::take(&mut state.has_timed_out)));
         if let Some(mut bounds) = at.bounds_in(&state) {
             bounds.age = bounds.age.renewed(request);
             bounds.age.fresh_until = bounds.age.answered + CURRENT_FOR;
@@ -303,6 +308,7 @@ impl Member {
             is_stable,
             truncations: state.truncations.len(),
             is_refused: state.follow_refusal.is_some(),
+            recoveries: self.recoveries,
             siblings: topic.map_or(0, |topic| topic.partitions.len()),
             idle_waits: if is_stable { 0 } else { self.idle_waits.min(1) },
         };

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
@@ -88,6 +89,14 @@ impl LogHistory for Arc<Shared> {
         logs: &[(&PartitionInfo, &RoaringTreemap)],
     ) -> Result<Vec<RoaringTreemap>, LogError> {
         self.find_removed(logs).map_err(|failure| failure.into_error(&self.path, "check for deleted keys"))
+    }
+
+    fn settle_lost_runs(
+        &self,
+        wants: &[(&PartitionInfo, Range<Offset>)],
+        used_from: &dyn Fn(&PartitionInfo) -> Offset,
+    ) -> Result<(), LogError> {
+        self.settle_lost(wants, used_from).map_err(|failure| failure.into_error(&self.path, "fetch"))
     }
 }
 

@@ -167,7 +167,9 @@ impl Shared {
         let mut state = at.partition.state.lock();
         let (Some(bounds), Some(run)) = (at.bounds_in(&state), state.runs.last()) else { return false };
         let (old, bytes) = (run.extent(), records.get(checked.bytes.clone()).unwrap_or_default());
+        // The batches before a gap may be older than the cleaning that has made it, so they must be in another run.
         let has_grown = (old.next, bounds.end) == (at.from, at.from)
+            && checked.last_missing.is_none()
             && matches!(run.stored(), Stored::Cached(entry, start) if self.cache.append(&entry, bytes, start + old.len));
         if has_grown {
             *run.extent.lock() = old.continued(checked, records);

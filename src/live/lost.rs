@@ -5,7 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 
@@ -31,11 +31,11 @@ struct LostRuns {
 }
 
 impl Shared {
-    /// Stores the batches of a run again.
+    /// Stores the batches of a run again. Their file gets the current time, or other processes would delete it as outdated.
     pub(super) fn put_back(&self, partition: &ClusterPartition, run: &Run, bytes: &Bytes) -> io::Result<()> {
         self.cache.expect_rereading();
         let entry = if self.cache.take_share(bytes.len() as u64) {
-            self.save(partition, run, bytes)?
+            self.save(partition, run, bytes, SystemTime::now())?
         } else {
             self.cache.set_aside(bytes, 0)?
         };

@@ -10,6 +10,7 @@
 //! | `failures`, `check` | errors; checks the batches of an answer |
 //! | `runs`, `store` | the fetched batches of a partition, and the names of their files |
 //! | `answers`, `wants`, `readers` | the offsets that are known and asked for; the records that are wanted; the places of readers |
+//! | `askers` | since when each program has been asking for offsets, which says how old they may be |
 //! | `sweep`, `walks` | recognise programs that read or list one partition after the other |
 //! | `topics`, `partition` | the list of partitions; the state of one topic, and of one partition |
 //! | `outages`, `sizes`, `followed` | the brokers that don't answer; the sizes on their disks; the partitions that are followed |
@@ -24,6 +25,7 @@
 //! | `ahead` | fetches what a reader needs now and next: in its partition, and in the following ones |
 //! | `fetcher`, `intake` | requests for records; makes a run of an answer |
 //! | `lost` | fetches the runs that the cache has lost, for many partitions at once |
+//! | `settling` | keeps a new reader from failing at such a run |
 //! | `log_end` | finds out whether a log ends in offsets without a batch |
 //! | `following` | waits for new records |
 //! | `saved`, `files` | runs in the disk cache, and as open files |
@@ -33,6 +35,7 @@
 mod address;
 mod ahead;
 mod answers;
+mod askers;
 mod check;
 mod compaction;
 mod failures;
@@ -54,6 +57,7 @@ mod recut;
 mod removed;
 mod runs;
 mod saved;
+mod settling;
 mod shared;
 mod sizes;
 mod store;
@@ -88,7 +92,7 @@ use crate::live::partition::{Bounds, ClusterPartition, Listed};
 use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::log::LogError;
-use crate::log::source::on_demand::{Detail, Lasting, OnDemand, Reads, UnlistedRuns, Visit};
+use crate::log::source::on_demand::{Detail, Freshness, Lasting, OnDemand, Reads, UnlistedRuns, Visit};
 use crate::log::source::services::Services;
 use crate::log::source::spec::not_a_source;
 use crate::log::source::{
@@ -139,7 +143,7 @@ impl ClusterSource {
         let partition = self.shared.partition(info);
         self.shared
             .look(&partition, patience)
-            .map_err(|failure| failure.into_error(partition.path(), "ask for offsets"))?;
+            .map_err(|failure| partition.error(failure, "ask for offsets"))?;
         Ok(partition)
     }
 
@@ -237,11 +241,12 @@ impl Source for ClusterSource {
         if known.is_some() {
             self.look(info, Patience::Full)?;
         }
+        let known = known.filter(|_| Freshness::demanded() != Freshness::Current);
         let patience = if known.is_some() { Patience::Short } else { Patience::Full };
         match self.shared.ask(&partition, Question::Stable, patience) {
             Ok(answer) => Ok(answer.map(|(stable, _)| stable)),
             Err(failure) if known.is_some() && failure.kind == io::ErrorKind::TimedOut => Ok(known),
-            Err(failure) => Err(failure.into_error(partition.path(), "ask for offsets")),
+            Err(failure) => Err(partition.error(failure, "ask for offsets")),
         }
     }
 
@@ -346,8 +351,8 @@ impl UnlistedRuns for ClusterSource {
 
 impl OnDemand for ClusterSource {
     fn fetch(&self, info: &PartitionInfo, offsets: Range<Offset>) -> Result<(), LogError> {
-        let fetched = self.shared.fetch(&self.shared.partition(info), &offsets);
-        fetched.map_err(|failure| failure.into_error(info.origin.path(), "fetch"))
+        let partition = self.shared.partition(info);
+        self.shared.fetch(&partition, &offsets).map_err(|failure| partition.error(failure, "fetch"))
     }
 
     fn read_on(&self, info: &PartitionInfo, offsets: Range<Offset>) {
@@ -368,8 +373,9 @@ impl OnDemand for ClusterSource {
     }
 
     fn confirm_end(&self, info: &PartitionInfo) -> Result<(), LogError> {
-        let answer = self.shared.ask(&self.shared.partition(info), Question::Bounds, Patience::Full);
-        answer.map(drop).map_err(|failure| failure.into_error(info.origin.path(), "ask for offsets"))
+        let partition = self.shared.partition(info);
+        let answer = self.shared.ask(&partition, Question::Bounds, Patience::Full);
+        answer.map(drop).map_err(|failure| partition.error(failure, "ask for offsets"))
     }
 
     fn forget_end(&self, info: &PartitionInfo) {

@@ -18,12 +18,16 @@ use crate::live::queues::Work;
 use crate::live::shared::Shared;
 use crate::live::walks::{Reach, Walk};
 use crate::log::source::TimeAnswer;
-use crate::log::source::on_demand::{Detail, caller};
+use crate::log::source::on_demand::{Detail, Freshness, caller, request};
 use crate::net::retry;
 use crate::units::{Offset, Timestamp};
 
 /// The time limit of [`Patience::Short`].
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// See [`Freshness::Recent`].
+const RECENT: Duration = Duration::from_millis(100);
+/// An answer that takes this long is no longer recent when the next program needs it.
+const TOO_SLOW_TO_SHARE: Duration = Duration::from_millis(80);
 /// The largest number of times that brokers search in one round trip. Each search reads their disk.
 const MAX_SEARCHES: usize = 20_000;
 const HOUR_MS: i64 = 3600 * 1000;
@@ -85,6 +89,14 @@ impl Shared {
         Need { since: Instant::now(), produced: self.cluster.produced(), not_before: None }
     }
 
+    /// Like [`Self::need_now`], with the freshness that the current request demands.
+    fn need_of_request(&self, partition: &ClusterPartition) -> Need {
+        let demanding = request().filter(|request| request.freshness != Freshness::Loose);
+        let asker =
+            demanding.map(|request| partition.topic.askers.note(request, partition.info.name.partition));
+        Need { not_before: asker.and_then(|asker| asker.since.checked_sub(RECENT)), ..self.need_now() }
+    }
+
     /// Returns the patience of a program that walks through the directories of partitions, or else `usual`.
     pub(super) fn walking_or(&self, usual: Patience) -> Patience {
         if self.walks.current().is_some_and(|walk| walk.lists_partitions()) {
@@ -94,7 +106,8 @@ impl Shared {
         }
     }
 
-    /// Renews a partition's offsets for a listing. During an outage the last known ones have to do.
+    /// Renews a partition's offsets for a listing. During an outage the last known ones have to do, unless the request demands
+    /// current ones.
     pub(super) fn look(
         self: &Arc<Self>,
         partition: &Arc<ClusterPartition>,
@@ -108,8 +121,9 @@ impl Shared {
         if is_known && (self.is_scan.load(Ordering::Relaxed) || self.reads_once.load(Ordering::Relaxed)) {
             return self.term_of(partition).map(drop).ok_or_else(Failure::gone);
         }
-        match self.ask(partition, Question::Bounds, if is_known { Patience::Short } else { patience }) {
-            Err(failure) if is_known && failure.kind == std::io::ErrorKind::TimedOut => Ok(()),
+        let may_be_old = is_known && Freshness::demanded() != Freshness::Current;
+        match self.ask(partition, Question::Bounds, if may_be_old { Patience::Short } else { patience }) {
+            Err(failure) if may_be_old && failure.kind == std::io::ErrorKind::TimedOut => Ok(()),
             answer => answer.map(drop),
         }
     }
@@ -122,7 +136,7 @@ impl Shared {
         patience: Patience,
     ) -> Result<TimeAnswer, Failure> {
         self.term_of(partition).ok_or_else(Failure::gone)?;
-        let now = self.need_now();
+        let now = self.need_of_request(partition);
         if let Some(answer) = partition.state.lock().answer(question, now) {
             return Ok(answer);
         }
@@ -149,7 +163,11 @@ impl Shared {
         let is_contradicted = match self.ask(partition, Question::Largest, Patience::Full) {
             Ok(Some((_, largest))) => largest >= time,
             // Brokers tell no largest timestamp before Kafka 3.0, or while its record is not replicated.
-            _ => !matches!(self.ask(partition, FIRST_RECORD, Patience::Full), Ok(Some(_))),
+            // The broker may have deleted that segment between the two answers.
+            _ => match self.ask(partition, FIRST_RECORD, Patience::Full) {
+                Ok(Some((offset, first))) => first >= time || offset < partition.state.lock().offsets().start,
+                Ok(None) | Err(_) => true,
+            },
         };
         // A record may also have arrived between the two answers.
         if is_contradicted {
@@ -200,7 +218,8 @@ impl Shared {
     pub(super) fn look_at_all(self: &Arc<Self>, partitions: &[Arc<ClusterPartition>], detail: Detail) {
         let Some(first) = partitions.first() else { return };
         first.topic.note_question(None);
-        let now = self.need_now();
+        request().inspect(|request| _ = first.topic.askers.note(*request, first.info.name.partition));
+        let now = self.need_of_request(first);
         let need = Need { since: self.walks.current().map_or(now.since, |walk| walk.began), ..now };
         self.ask_all(partitions.to_vec(), need, None, |state| {
             let mut questions = vec![Question::Bounds];
@@ -230,7 +249,16 @@ impl Shared {
         walk: Option<&Walk>,
     ) {
         let name = &partition.info.name;
-        let is_asked_widely = partition.topic.note_question(Some(name.partition));
+        let asker = request().map(|request| partition.topic.askers.note(request, name.partition));
+        let age = partition.state.lock().bounds.map(|old| old.age);
+        // Fetches renew the offsets of some partitions at a time. Each such group would take a round trip whenever it expires.
+        let has_expired = age.is_some_and(|age| age.fresh_until <= Instant::now());
+        // In a shell's loop, each program comes to one partition, and the next one would have to ask again.
+        let is_alone = !has_expired
+            && asker
+                .is_some_and(|asker| asker.first_partition == name.partition && need.not_before.is_some())
+            && age.is_some_and(|age| age.answered.duration_since(age.requested) >= TOO_SLOW_TO_SHARE);
+        let is_asked_widely = partition.topic.note_question(Some(name.partition)) && !is_alone;
         let mut partitions = match walk.map(|walk| &walk.reach) {
             Some(Reach::Cluster) => self.partitions_of(None),
             Some(Reach::Topic(topic)) if *topic == name.topic => self.partitions_of(Some(topic)),
@@ -241,9 +269,6 @@ impl Shared {
             partitions.push(partition.clone());
         }
         let (count, is_deep) = (partitions.len(), walk.is_some_and(|walk| walk.is_deep));
-        // Fetches renew the offsets of some partitions at a time. Each such group would take a round trip whenever it expires.
-        let has_expired =
-            partition.state.lock().bounds.is_some_and(|old| old.age.fresh_until <= Instant::now());
         let renewed =
             self.broker_for(Work::Offsets, partition).filter(|_| has_expired && question == Question::Bounds);
         self.ask_all(partitions, need, renewed, |state| {

@@ -1,6 +1,7 @@
 //! A partition of a live cluster: its offsets, its runs, and the listing that they make.
 
 use std::collections::{HashMap, HashSet};
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,12 +13,13 @@ use crate::client::{BrokerId, Cluster, EpochEnd, Metadata, Target};
 use crate::format::names::{FileType, SegmentFile};
 use crate::format::uuid::Uuid;
 use crate::live::answers::{Age, Answers, Need, Question, Questions};
-use crate::live::compaction::Compaction;
+use crate::live::compaction::{Compaction, is_older_than_a_cleaning};
 use crate::live::failures::Failure;
 use crate::live::readers::Readers;
 use crate::live::runs::{Replica, Run, Runs};
-use crate::live::topics::{ClusterTopic, is_older_than_a_cleaning};
+use crate::live::topics::ClusterTopic;
 use crate::live::wants::{Want, Wants};
+use crate::log::LogError;
 use crate::log::source::{Cost, PartitionInfo, SegmentId, SegmentInfo, TimeAnswer};
 use crate::units::{LeaderEpoch, Offset};
 
@@ -73,6 +75,8 @@ pub(super) struct State {
     pub(super) readers: Readers,
     /// Why new records can't be followed, if repeating doesn't help.
     pub(super) follow_refusal: Option<Failure>,
+    /// Whether a reader has timed out since the last answer for followers. They look again at the next one.
+    pub(super) has_timed_out: bool,
     /// When a reader has last waited the whole time limit in vain, and why.
     pub(super) gave_up: Option<(Instant, Failure)>,
 }
@@ -126,6 +130,17 @@ impl Listed {
 }
 
 impl ClusterPartition {
+    /// See [`State::has_timed_out`].
+    pub(super) fn note_failure(&self, failure: &Failure) {
+        self.state.lock().has_timed_out |= failure.kind == io::ErrorKind::TimedOut;
+    }
+
+    /// Notes a failure, and returns it as the error for a reader.
+    pub(super) fn error(&self, failure: Failure, action: &'static str) -> LogError {
+        self.note_failure(&failure);
+        failure.into_error(self.path(), action)
+    }
+
     /// Names the partition in messages.
     pub(super) fn path(&self) -> &Path {
         self.info.origin.path()
@@ -195,6 +210,13 @@ impl ClusterPartition {
         has_dropped
     }
 
+    /// Drops these runs, so that their offsets are fetched anew.
+    pub(super) fn drop_runs(&self, runs: &[Arc<Run>]) {
+        let numbers = HashSet::<_>::from_iter(runs.iter().map(|run| run.number));
+        let mut state = self.state.lock();
+        state.version += u64::from(state.runs.drop_if(|run| numbers.contains(&run.number)));
+    }
+
     /// Returns the numbers of the runs that the cache has lost.
     pub(super) fn lost_runs(&self) -> HashSet<i64> {
         let runs: Vec<_> = self.state.lock().runs.iter().cloned().collect();
@@ -246,7 +268,7 @@ impl State {
         let bounds = self.bounds.filter(|_| !self.is_suspect)?;
         self.answers.get(
             question,
-            Need { not_before: self.forgotten_at, ..need },
+            Need { not_before: self.forgotten_at.max(need.not_before), ..need },
             &self.offsets(),
             bounds.age,
         )

@@ -195,6 +195,14 @@ impl Run {
         marks[..marks.partition_point(|(last, _)| *last < offset)].last().map(|(_, position)| *position)
     }
 
+    /// Like [`Self::is_local`], and keeps the run's file open for a while.
+    pub(super) fn hold(&self, cache: &DiskCache) -> bool {
+        match self.stored() {
+            Stored::Cached(entry, _) => cache.open(&entry).is_some(),
+            Stored::InMemory(_) | Stored::Nowhere => self.is_local(),
+        }
+    }
+
     /// Whether the batches can be read without fetching them again.
     pub(super) fn is_local(&self) -> bool {
         match self.stored() {
@@ -280,6 +288,12 @@ impl Runs {
     /// Returns the run that holds an offset.
     pub(super) fn holding(&self, offset: Offset) -> Option<&Arc<Run>> {
         self.all.range(..=offset).next_back().map(|(_, run)| run).filter(|run| offset < run.extent().next)
+    }
+
+    /// Returns the runs that hold some of these offsets.
+    pub(super) fn overlapping(&self, offsets: &Range<Offset>) -> impl Iterator<Item = &Arc<Run>> {
+        let first = self.holding(offsets.start).map_or(offsets.start, |run| run.from);
+        self.all.range(first..).map(|(_, run)| run).take_while(|run| run.from < offsets.end)
     }
 
     /// Returns the offsets between the runs before and after an offset; `None` if a run holds it.

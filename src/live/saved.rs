@@ -4,6 +4,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 
@@ -60,7 +61,7 @@ impl Shared {
     /// Moves the batches of a run from memory to the cache.
     fn save_new_run(&self, NewRun { partition, run, bytes, has_share }: NewRun) {
         if has_share {
-            *run.stored.lock() = self.save(&partition, &run, &bytes).into();
+            *run.stored.lock() = self.save(&partition, &run, &bytes, run.fetched).into();
         } else if Arc::strong_count(&run) > 1 {
             // Without a name, the bytes serve only this process, and only until the run is released.
             *run.stored.lock() = self.cache.set_aside(&bytes, 0).into();
@@ -68,8 +69,14 @@ impl Shared {
     }
 
     /// Writes the batches of a run to the cache, under a name if later processes may use them.
-    pub(super) fn save(&self, partition: &ClusterPartition, run: &Run, bytes: &Bytes) -> io::Result<Entry> {
-        let (&Run { from, fetched, replica, .. }, extent) = (run, run.extent());
+    pub(super) fn save(
+        &self,
+        partition: &ClusterPartition,
+        run: &Run,
+        bytes: &Bytes,
+        fetched: SystemTime,
+    ) -> io::Result<Entry> {
+        let (&Run { from, replica, .. }, extent) = (run, run.extent());
         // A later process asks the broker again about damage, since its disk may have been repaired.
         let Some((folder, last)) =
             partition.topic.store.folder.as_ref().zip(extent.last).filter(|_| !extent.is_damaged)
@@ -114,7 +121,7 @@ impl Shared {
         (served, others)
     }
 
-    /// Reads the saved run that holds a position. The result has at least one batch. A file that is of no use is deleted.
+    /// Reads the saved run that holds a position. The result has at least one batch. A file that is of no use to any process is deleted.
     fn load(&self, at: &Position, broker: BrokerId) -> Option<(SavedRun, Arc<Run>)> {
         let topic = &at.partition.topic;
         let saved = topic.store.holding(&self.cache, at.partition.info.name.partition, at.from)?;
@@ -141,15 +148,13 @@ impl Shared {
                 && !sighting
                     .is_some_and(|sighting| sighting.doubts(run, || topic.tombstone_time(&self.cluster)))
         };
-        let run = if topic.may_have_compacted(&self.cluster, saved.fetched) {
-            None
-        } else {
-            read().filter(is_usable)
-        };
-        if run.is_none() {
-            topic.store.remove(&self.cache, &saved);
+        let sound = if topic.may_have_compacted(&self.cluster, saved.fetched) { None } else { read() };
+        match sound {
+            Some(run) if is_usable(&run) => return Some((saved, Arc::new(run))),
+            Some(_) => topic.store.pass_over(&self.cache, &saved),
+            None => topic.store.remove(&self.cache, &saved),
         }
-        Some((saved, Arc::new(run?)))
+        None
     }
 }
 

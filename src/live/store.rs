@@ -14,6 +14,7 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 
+use crate::live::compaction::is_older_than_a_cleaning;
 use crate::live::runs::Replica;
 use crate::storage::cache::DiskCache;
 use crate::units::{Offset, PartitionId};
@@ -26,9 +27,12 @@ const OVERLAPPING: usize = 8;
 pub(super) struct TopicStore {
     /// `None` if the cluster's names can't be file names.
     pub(super) folder: Option<PathBuf>,
-    /// The runs that the cache had when the first record was needed, by their first offset.
-    earlier: OnceLock<Mutex<HashMap<PartitionId, BTreeMap<Offset, SavedRun>>>>,
+    /// The runs that the cache had when the first record was needed.
+    earlier: OnceLock<Mutex<HashMap<PartitionId, RunsByStart>>>,
 }
+
+/// The runs that begin at each offset. The last one reaches furthest, and is the newest of those.
+type RunsByStart = BTreeMap<Offset, Vec<SavedRun>>;
 
 /// The name of a file.
 #[derive(Debug, Clone, Copy)]
@@ -73,15 +77,14 @@ impl TopicStore {
         Self { folder: is_safe.then(|| names.iter().collect()), earlier: OnceLock::new() }
     }
 
-    fn earlier(&self, cache: &DiskCache) -> &Mutex<HashMap<PartitionId, BTreeMap<Offset, SavedRun>>> {
+    fn earlier(&self, cache: &DiskCache) -> &Mutex<HashMap<PartitionId, RunsByStart>> {
         self.earlier.get_or_init(|| {
-            let mut earlier: HashMap<_, BTreeMap<_, _>> = HashMap::new();
+            let mut earlier: HashMap<_, RunsByStart> = HashMap::new();
             let names = self.folder.iter().flat_map(|folder| cache.names(folder));
             for run in names.filter_map(|name| SavedRun::parse(&name)) {
-                let same_start = earlier.entry(run.partition).or_default().entry(run.from).or_insert(run);
-                if (same_start.next, same_start.fetched) < (run.next, run.fetched) {
-                    *same_start = run;
-                }
+                let same_start = earlier.entry(run.partition).or_default().entry(run.from).or_default();
+                same_start.push(run);
+                same_start.sort_by_key(|run| (run.next, run.fetched));
             }
             Mutex::new(earlier)
         })
@@ -94,12 +97,27 @@ impl TopicStore {
         offset: Offset,
     ) -> Option<SavedRun> {
         let earlier = self.earlier(cache).lock();
-        let before = earlier.get(&partition)?.range(..=offset).rev().map(|(_, run)| *run);
+        let before =
+            earlier.get(&partition)?.range(..=offset).rev().filter_map(|(_, runs)| runs.last().copied());
         before.take(OVERLAPPING).find(|run| offset < run.next)
     }
 
+    /// Stops using the runs that begin like `run`. The file of a young one stays, since a mount may be reading it.
+    pub(super) fn pass_over(&self, cache: &DiskCache, run: &SavedRun) {
+        let passed =
+            self.earlier(cache).lock().get_mut(&run.partition).and_then(|runs| runs.remove(&run.from));
+        for old in passed.iter().flatten().filter(|passed| is_older_than_a_cleaning(passed.fetched)) {
+            self.delete(cache, old);
+        }
+    }
+
+    /// Like [`Self::pass_over`], and deletes the file of `run` in any case.
     pub(super) fn remove(&self, cache: &DiskCache, run: &SavedRun) {
-        self.earlier(cache).lock().get_mut(&run.partition).and_then(|runs| runs.remove(&run.from));
+        self.pass_over(cache, run);
+        self.delete(cache, run);
+    }
+
+    fn delete(&self, cache: &DiskCache, run: &SavedRun) {
         self.folder.as_ref().inspect(|folder| cache.remove(folder, &run.name()));
     }
 }

@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 
 use crate::client::{BrokerId, Cluster, Metadata};
 use crate::format::uuid::Uuid;
+use crate::live::askers::Askers;
 use crate::live::check::Checked;
+use crate::live::compaction::is_older_than_a_cleaning;
 use crate::live::store::TopicStore;
 use crate::live::sweep::Sweep;
 use crate::log::cleaner::Cleaner;
@@ -20,8 +22,6 @@ use crate::units::{PartitionId, TopicPartition};
 
 /// How often the client may be asked for newer metadata.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the records of a compacted topic are believed. Brokers look for logs to clean every 15 s, and find one less often.
-const CLEANER_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a topic's configuration is believed, and how long a request for it may take.
 const POLICY_AGE: Duration = Duration::from_secs(300);
 const POLICY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -118,6 +118,7 @@ pub(super) struct ClusterTopic {
     pub(super) is_one_replica: bool,
     pub(super) store: TopicStore,
     pub(super) sweep: Mutex<Sweep>,
+    pub(super) askers: Askers,
     /// When a reader has last missed a lost run, and how many bytes could be fetched then.
     pub(super) last_miss: Mutex<Option<(Instant, u64)>>,
     /// The size of the largest batch in the last answer; 0 before the first one.
@@ -146,6 +147,7 @@ impl ClusterTopic {
             is_one_replica: replica.is_some(),
             store: TopicStore::new([&cluster_id, &folder]),
             sweep: Mutex::default(),
+            askers: Askers::default(),
             last_miss: Mutex::default(),
             batch_bytes: AtomicU64::new(0),
             policy: Mutex::default(),
@@ -172,7 +174,11 @@ impl ClusterTopic {
 
     /// Whether a broker may have compacted records since they were fetched. An unknown policy may be `compact`.
     pub(super) fn may_have_compacted(&self, cluster: &Cluster, fetched: SystemTime) -> bool {
-        is_older_than_a_cleaning(fetched) && !self.policy(cluster).cleaner.is_off
+        is_older_than_a_cleaning(fetched) && self.may_compact(cluster)
+    }
+
+    pub(super) fn may_compact(&self, cluster: &Cluster) -> bool {
+        !self.policy(cluster).cleaner.is_off
     }
 
     /// See [`Cleaner::time_after_values`]. Old brokers need no request for it.
@@ -198,9 +204,4 @@ impl ClusterTopic {
         let policy = known.filter(|policy| policy.requested.elapsed() < POLICY_AGE).unwrap_or_else(request);
         *known.insert(policy)
     }
-}
-
-/// Whether a broker's cleaner has had time to run since records were fetched.
-pub(super) fn is_older_than_a_cleaning(fetched: SystemTime) -> bool {
-    !fetched.elapsed().is_ok_and(|age| age < CLEANER_INTERVAL)
 }

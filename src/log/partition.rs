@@ -251,15 +251,14 @@ impl Partition {
         for gone in old.iter().filter(|old| !present.contains(&old.id) && !old.is_missing()) {
             // Retention may close the active segment and delete it at once, together with later ones. Its bound must
             // not cover those, or its readers would skip them without an error.
-            if gone.is_active()
-                && let Some(next) = segments.iter().find(|segment| segment.base > gone.base)
+            let next = || segments.iter().find(|segment| segment.base > gone.base);
+            if gone.is_active() && self.makes_segments() && (self.is_fetched_on_demand() || next().is_some())
             {
-                // A fetched segment raises its bound to the end of its last batch.
-                gone.set_next_segment_offset(if self.makes_segments() {
-                    unlisted_end(gone).unwrap_or(gone.base)
-                } else {
-                    gone.end().map_or(next.min_offset(), |end| end.next_offset)
-                });
+                // A fetched segment raises its bound to the end of its last batch. A cluster reports its truncations, so readers that
+                // have all of the segment can go on.
+                gone.set_next_segment_offset(unlisted_end(gone).unwrap_or(gone.base));
+            } else if let Some(next) = gone.is_active().then(next).flatten() {
+                gone.set_next_segment_offset(gone.end().map_or(next.min_offset(), |end| end.next_offset));
             }
             self.shared.source.forget(gone.id);
         }

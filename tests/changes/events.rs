@@ -253,6 +253,8 @@ fn a_truncation_never_mixes_old_and_new() {
             assert_eq!(tail.last(), Some(&(case.log.end() - 1)), "cut to {cut_to}");
             (4..=8).contains(&tail.len())
         });
+        // The kernel may still have the name of a segment that has disappeared.
+        crate::common::clock::outlast(topicfs::fs::attributes::caching::NAME_TTL);
         for (held, name) in held.iter().zip(names) {
             let path = case.path(name);
             assert!(!path.exists() || held.inode() != inode(&path), "{name}");

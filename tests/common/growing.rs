@@ -115,7 +115,7 @@ impl Growing {
 }
 
 /// The batches of a segment of magic 2.
-fn split(mut segment: &[u8]) -> Vec<Vec<u8>> {
+pub fn split(mut segment: &[u8]) -> Vec<Vec<u8>> {
     let mut batches = Vec::new();
     while segment.len() > 12 {
         let len = 12 + usize::try_from(number(&segment[8..])).expect("a length");

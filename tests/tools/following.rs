@@ -188,7 +188,7 @@ fn sendfile_never_takes_follow_for_empty_while_others_use_it() {
     };
     std::thread::scope(|scope| {
         let copiers = [scope.spawn(copy), scope.spawn(copy)];
-        while !copiers.iter().all(|copier| copier.is_finished()) {
+        while !copiers.iter().all(std::thread::ScopedJoinHandle::is_finished) {
             fs::metadata(&path).unwrap();
         }
     });

@@ -12,9 +12,9 @@
 //! | directories | 100 ms | 100 ms | made at each open | owner, mode and time come from the source, and the kernel needs them at each step of a path |
 //! | `info`, `problems`, `metrics`, `offsets/` | 100 ms | not at all | made at each open | they change with the log |
 //!
-//! A name is cached for 100 ms only, because relative names (`last-1`, `tail`) move, and because retention, truncation
-//! and creating a topic again may give a name another inode. The kernel doesn't cache names that don't exist, nor
-//! that of a `tail` while a program has it open, nor that of a partition's `log` (see `fs::log_ends`).
+//! A name is cached for 100 ms only, because retention, truncation and creating a topic again may give it another inode. The
+//! kernel doesn't cache names that don't exist, nor those that depend on the end of the log: `log`, `tail`, `table`, periods, keys
+//! and ranges without an end (see `fs::names::reach`).
 
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use crate::fs::attributes::Attributes;
 use crate::fs::attributes::sizes::PAGE;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::names::node::{AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
+use crate::fs::names::node::{AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind, is_at_opening};
 use crate::fs::names::source_files;
 use crate::storage::files;
 use crate::units::Offset;
@@ -106,7 +106,7 @@ pub(super) fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
 /// Returns the records that a file may have.
 pub(in crate::fs) fn selections(call: &Call<'_>, node: &Node) -> Result<Vec<Selection>, FsError> {
     let select = |key: &PartitionKey, mut start: Offset, end: Option<Offset>| {
-        if start == AT_OPENING {
+        if is_at_opening(start) {
             let count = call.of_topic(&key.topic).options.tail_records;
             let log = call.partition(key)?;
             // The end of stored segments is only known after reading the last one.

@@ -168,7 +168,7 @@ impl ReportedSizes {
     }
 
     /// Returns the last answer with an exact size that `caller` got while the file was open.
-    pub(super) fn last_exact(&self, caller: u32, ino: u64) -> Option<Attributes> {
+    pub(in crate::fs) fn last_exact(&self, caller: u32, ino: u64) -> Option<Attributes> {
         self.with_open(ino, |open| open.exact.get(&caller).copied())?
     }
 

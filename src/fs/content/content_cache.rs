@@ -16,8 +16,7 @@ use crate::fs::content::record::RecordContent;
 use crate::fs::error::FsError;
 use crate::fs::names::dumps::whole_file;
 use crate::fs::names::node::{
-    AT_OPENING, AllItem, AllKey, AllKind, AllRecords, DumpOf, Item, KeyRecords, Node, PartitionKey, Records,
-    RecordsKind,
+    AllItem, AllKey, AllKind, AllRecords, DumpOf, Item, KeyRecords, Node, PartitionKey, Records, RecordsKind,
 };
 use crate::fs::names::source_files;
 use crate::fs::open_files::handles::{Content, Handles};
@@ -171,7 +170,11 @@ impl ContentCache {
                 Content::RecordFile(self.record_file(call, handles, key, records)?, Vec::new())
             }
             Node::Of(key, Item::Timed(_) | Item::Table(_)) => {
-                Content::Filtered(self.filtered(call, key, node)?)
+                // A new scan of a table may go on to a later end than that of an open one.
+                match handles.content_of(|handle| *handle.node == *node) {
+                    Some(open @ Content::Filtered(_)) => open,
+                    _ => Content::Filtered(self.filtered(call, key, node)?),
+                }
             }
             Node::Of(key, Item::KeyRecords(records)) => {
                 Content::KeyHistory(self.key_history(call, key, records)?)
@@ -205,7 +208,7 @@ impl ContentCache {
         }
         let partition = call.partition(key)?;
         let Records { format, mut start, end, .. } = *records;
-        if start == AT_OPENING {
+        if records.begins_at_opening() {
             let count = call.of_topic(&key.topic).options.tail_records;
             start = call.snapshot(key)?.start_of_last(count)?;
         }

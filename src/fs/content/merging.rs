@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::names::node::{AT_OPENING, AllKey, AllKind, AllRecords};
+use crate::fs::names::node::{AllKey, AllKind, AllRecords};
 use crate::log::partition::{Partition, announce, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, Period};
@@ -42,7 +42,7 @@ pub(crate) fn resolved(
         return Err(FsError::UnknownHandle);
     }
     let mut found = records.clone();
-    if records.starts.contains(&AT_OPENING) {
+    if records.begins_at_opening() {
         let snapshots = call.snapshots(key)?;
         found.starts = last_records(call, key, &snapshots, records.stamp, &ends_of(&snapshots)?)?;
     }
@@ -84,8 +84,9 @@ pub(crate) fn last_of(
     let lasts = firsts.iter().zip(ends.iter()).map(|(first, end)| end.plus(back).max(*first)..*end);
     let wants = snapshots.iter().map(|snapshot| &*snapshot.partition).zip(lasts);
     announce(wants.filter(|(_, offsets)| !offsets.is_empty()));
-    let starts = snapshots.iter().map(|snapshot| snapshot.start_of_last(count)).collect::<Result<_, _>>()?;
-    let records = range(stamp, Format::Blank, starts, ends.clone());
+    let starts =
+        snapshots.iter().zip(ends.iter()).map(|(snapshot, end)| snapshot.start_of_last_before(*end, count));
+    let records = range(stamp, Format::Blank, starts.collect::<Result<_, _>>()?, ends.clone());
     Ok(merge(snapshots, isolation, &records).last(count)?)
 }
 

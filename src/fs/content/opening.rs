@@ -10,9 +10,7 @@ use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::key_listing::KeyListing;
-use crate::fs::names::node::{
-    AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, Records, RecordsKind,
-};
+use crate::fs::names::node::{AllItem, ControlFile, Item, Node, PartitionKey, Records, RecordsKind};
 use crate::fs::names::offsets;
 use crate::fs::names::tails::{self, TailStart, begins_at_opening};
 use crate::fs::names::{current, listing, source_files, unreadable};
@@ -85,6 +83,10 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
             Content::Manifest(Arc::new(ManifestText::from_source(call, *form)))
         }
         _ => match fs.contents.shared_file(call, handles, node)? {
+            Some(Content::Merged(merged)) => {
+                merged.note_opening();
+                Content::Merged(merged)
+            }
             Some(content) => content,
             None => Content::Bytes(Arc::new(texts::small_file(fs, call, node)?)),
         },
@@ -112,7 +114,7 @@ fn pin(
     let first = segments.iter().rposition(|segment| segment.min_offset() <= records.start).unwrap_or(0);
     let pinned = match records.kind {
         RecordsKind::Segment => segments.get(first..=first),
-        RecordsKind::Tail if records.start != AT_OPENING => {
+        RecordsKind::Tail if !records.begins_at_opening() => {
             segments.get(first..).filter(|tail| tail.len() <= MOST_OF_TAIL)
         }
         _ => None,

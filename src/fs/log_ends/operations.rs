@@ -21,8 +21,8 @@ use crate::view::files::ahead::Reader;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 impl Fs {
-    /// Whether a name is a partition's `log`. Its inode depends on the program, so the kernel must not cache the name.
-    pub(in crate::fs) fn names_log(&self, parent: u64, name: &OsStr) -> bool {
+    /// Whether a name is a partition's `log`.
+    fn names_log(&self, parent: u64, name: &OsStr) -> bool {
         name.to_str().is_some_and(|name| grammar::format_of(name, "log", self.formats()).is_some())
             && self.names.inodes.get(parent).is_ok_and(|parent| matches!(*parent, Node::Partition(_)))
     }

@@ -61,8 +61,18 @@ pub(in crate::fs) fn is_named_tail(caller: u32) -> bool {
     with_tail_arguments(caller, |_| ()).is_some()
 }
 
+/// Whether the thread `caller` is a `tail` that opens its names again while it follows them. That of uutils never does.
+pub(in crate::fs) fn follows_names(caller: u32) -> bool {
+    let reopens = |word: &&str| match word.strip_prefix("--") {
+        Some(long) => long.starts_with("ret") || long.starts_with('f') && long.contains("=n"),
+        None => word.starts_with('-') && word.contains('F'),
+    };
+    with_tail_arguments(caller, |arguments| arguments.iter().take_while(|word| **word != "--").any(reopens))
+        .is_some_and(|reopens| reopens && maker_of(caller) != Some(Maker::Uutils))
+}
+
 /// Calls `work` with the arguments of the thread `caller`, if it was started as `tail`.
-fn with_tail_arguments<T>(caller: u32, work: fn(&[&str]) -> T) -> Option<T> {
+fn with_tail_arguments<T>(caller: u32, work: impl FnOnce(&[&str]) -> T) -> Option<T> {
     name_of(caller).filter(|name| matches!(name.as_str(), "tail" | "busybox" | "coreutils"))?;
     let line = proc_text(caller, "cmdline")?;
     let words = Vec::from_iter(line.split_terminator('\0'));

@@ -4,12 +4,12 @@
 
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::gaps;
 use crate::fs::log_ends::options::TailOptions;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{Item, Node, PartitionKey, Records, RecordsKind};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::waiting::IsWanted;
+use crate::fs::{gaps, renewal};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::CHEAP_BYTES;
@@ -77,6 +77,7 @@ impl Log<'_> {
             call.look_again();
             return self.last_offsets(call, count);
         }
+        renewal::settle_lost_records(self.fs, call, &node)?;
         let file = self.fs.contents.record_file(call, &self.fs.open_files.handles, self.key, &records)?;
         Ok(End { node, content: Content::RecordFile(file, Vec::new()), is_whole: start == log_start })
     }

@@ -10,7 +10,7 @@ use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::merging::{self, ends_of, last_of, merge, range, stamp, starts_of};
 use crate::fs::error::FsError;
-use crate::fs::names::by_time::{PeriodDirectory, part_named, parts_of, period_named, since};
+use crate::fs::names::by_time::{PeriodDirectory, part_named, parts_of, period_named, since, start_of};
 use crate::fs::names::grammar::{self, HeadOrTail, RecordForm, find_name};
 use crate::fs::names::key_names::NamedKey;
 use crate::fs::names::node::{AT_OPENING, AllItem, AllKey, AllKind, AllRecords, Follow, FollowStart, Node};
@@ -238,9 +238,11 @@ fn named_time(call: &Call<'_>, key: &AllKey, named: ByTime) -> Result<Node, FsEr
     };
     look_at_all(call.tree().numbered(&key.topic).map(|partition| &**partition), Detail::Time(period.from));
     let snapshots = call.snapshots(key)?;
-    let (starts, ends) = (starts_of(&snapshots)?, Some(ends_of(&snapshots)?));
+    let ends = ends_of(&snapshots)?;
+    let starts = snapshots.iter().zip(ends.iter()).map(|(snapshot, end)| start_of(snapshot, period, *end));
+    let starts = starts.collect::<Result<_, _>>()?;
     let (kind, stamp) = (AllKind::Period(period), stamp(&snapshots)?);
-    records_node(key, AllRecords { kind, format, starts, ends, stamp })
+    records_node(key, AllRecords { kind, format, starts, ends: Some(ends), stamp })
 }
 
 /// Returns the days that may have records.

@@ -19,6 +19,7 @@ use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey, Peri
 use crate::fs::names::table;
 use crate::fs::names::time_names::{ByTime, Clock, Unit};
 use crate::fs::options::Listing;
+use crate::log::source::TimeQuery;
 use crate::units::{Offset, Period, Timestamp};
 use crate::view::formats::format::Formats;
 use crate::view::records::snapshot::Snapshot;
@@ -63,10 +64,25 @@ fn named_time(call: &Call<'_>, key: &PartitionKey, named: ByTime) -> Result<Node
     let snapshot = call.snapshot(key)?;
     let (start, end, generation) = (snapshot.start()?, snapshot.end()?, snapshot.generation()?);
     let item = match format {
-        Some(format) => Item::Timed(PeriodFile { period, format, start, end, generation }),
+        Some(format) => Item::Timed(PeriodFile {
+            period,
+            format,
+            start: start_of(&snapshot, period, end)?,
+            end,
+            generation,
+        }),
         None => Item::Times(Times { period, unit, utc_offset, start, end, generation }),
     };
     Ok(Node::Of(key.clone(), item))
+}
+
+/// Returns where the file of a period begins. A broker finds its first record cheaply, and then retention of earlier ones doesn't
+/// concern the file.
+pub(super) fn start_of(snapshot: &Snapshot, period: Period, end: Offset) -> Result<Offset, FsError> {
+    let (partition, log_start) = (&snapshot.partition, snapshot.start()?);
+    let query = TimeQuery::AtOrAfter(period.from);
+    let found = if partition.is_fetched_on_demand() { partition.find_time(query)? } else { None };
+    Ok(found.map_or(log_start, |found| found.map_or(end, |(first, _)| first.min(end)).max(log_start)))
 }
 
 /// Returns the node for an offset, or a range of offsets, in the directory of a period.

@@ -4,16 +4,17 @@
 //! size, the request fails with `ESTALE`. Then the kernel looks the name up again by itself, and the program gets the
 //! new file. Programs that have the old file open keep it.
 
-use crate::fs::attributes::callers::SizeNeed;
 use crate::fs::call::Call;
 use crate::fs::content::merging::stamp;
 use crate::fs::error::FsError;
+use crate::fs::names::dumps;
 use crate::fs::names::node::{AllItem, Item, Node, Number, PartitionKey, Records, RecordsKind};
 use crate::fs::names::tails::{self, TailStart};
-use crate::fs::names::{all, dumps, lookup};
-use crate::fs::open_files::handles::{Handle, Handles};
+use crate::fs::open_files::handles::Handles;
+use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::on_demand::Visit;
 use crate::units::Offset;
+use crate::view::scope::Isolation;
 
 /// Whether a new look-up could return the same node: its segments are still the same, and its first record is not
 /// deleted.
@@ -22,6 +23,7 @@ use crate::units::Offset;
 /// [`FsError::NotFound`] when the partition is gone, or if it can't be listed.
 pub(crate) fn is_current(call: &Call<'_>, handles: &Handles, node: &Node) -> Result<bool, FsError> {
     match node {
+        _ if tails::has_expired(handles, node)? => Ok(false),
         Node::Of(key, Item::Records(records)) => Ok(begins_at(call, key, records.generation, records.start)?
             || records.kind == RecordsKind::Tail
                 && tails::keeps_tail(call, handles, key, records.format, &TailStart::of_partition(records))?),
@@ -85,64 +87,25 @@ pub(crate) fn check_in_place_changes(call: &Call<'_>, node: &Node) -> Result<(),
 pub(crate) fn confirm_ends(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
     let Some(source) = call.source.on_demand().filter(|_| !node.is_dir()) else { return Ok(()) };
     source.note_visit(Visit::File);
+    let confirm = |key: &PartitionKey, end: Option<Offset>| -> Result<(), FsError> {
+        // Under `read_committed`, the file ends at the last stable offset, which may be far before the end of the log.
+        let stable = match key.isolation {
+            Isolation::ReadCommitted => call.snapshot(key)?.bound(),
+            Isolation::ReadUncommitted => ALL_OFFSETS.end,
+        };
+        Ok(call.view(key)?.partition.confirm_end(end.filter(|end| *end < stable))?)
+    };
     match node {
-        Node::Of(key, Item::Records(Records { end, .. })) => {
-            call.view(key)?.partition.confirm_end(*end)?;
-        }
-        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => {
-            call.view(key)?.partition.confirm_end(Some(timed.end))?;
-        }
-        Node::Of(key, Item::Follow(_)) => call.view(key)?.partition.confirm_end(None)?,
+        Node::Of(key, Item::Records(Records { end, .. })) => confirm(key, *end)?,
+        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => confirm(key, Some(timed.end))?,
+        Node::Of(key, Item::Follow(_)) => confirm(key, None)?,
         Node::OfAll(key, AllItem::Records(_) | AllItem::Follow(_)) => {
             call.partitions(key)?.iter().try_for_each(|one| one.partition.confirm_end(None))?;
+            call.snapshots(key)?;
         }
         _ => {}
     }
     Ok(())
-}
-
-/// Makes a live cluster fetch the records of `node` again if they were damaged, or may be compacted. While a program has a file of the
-/// topic open, its records stay as they are.
-pub(crate) fn forget_outdated(call: &Call<'_>, handles: &Handles, node: &Node) {
-    if call.source.on_demand().is_some() && is_file_of_partitions(node) {
-        forget_in_partitions_of(call, handles, node);
-    }
-}
-
-/// Like [`forget_outdated`], before the thread `caller` looks a name up.
-///
-/// Dropping records gives their files new inodes, and `cp` refuses a file whose inode changes between `stat` and `open`.
-/// Listings and streaming readers don't compare inodes.
-pub(crate) fn forget_outdated_in(call: &Call<'_>, handles: &Handles, caller: u32, parent: &Node, name: &str) {
-    if call.source.on_demand().is_some()
-        && (!matches!(parent, Node::Topic(_)) || all::shortcut(call, parent, name).is_some())
-        && lookup::is_directory_name(call, parent, name) == Some(false)
-        && matches!(SizeNeed::of(caller), SizeNeed::ExactWhenOpen | SizeNeed::Exact)
-    {
-        forget_in_partitions_of(call, handles, parent);
-    }
-}
-
-fn forget_in_partitions_of(call: &Call<'_>, handles: &Handles, node: &Node) {
-    let Some(topic) = node.topic() else { return };
-    let is_of_topic =
-        |handle: &Handle| is_file_of_partitions(&handle.node) && handle.node.topic() == Some(topic);
-    if handles.content_of(is_of_topic).is_some() {
-        return;
-    }
-    match node {
-        Node::Partition(key) | Node::Of(key, _) => {
-            call.view(key).iter().for_each(|view| view.partition.forget_outdated());
-        }
-        Node::Topic(_) | Node::All(_) | Node::OfAll(..) => {
-            call.tree().topics.get(&**topic).into_iter().flatten().for_each(|one| one.forget_outdated());
-        }
-        _ => {}
-    }
-}
-
-fn is_file_of_partitions(node: &Node) -> bool {
-    matches!(node, Node::Of(..) | Node::OfAll(..)) && !node.is_dir()
 }
 
 fn begins_at(call: &Call<'_>, key: &PartitionKey, generation: u64, start: Offset) -> Result<bool, FsError> {

@@ -23,7 +23,7 @@ use crate::fs::names::node::{
 };
 use crate::fs::names::offsets::{self, offset_of};
 use crate::fs::names::time_names::{ByTime, Unit};
-use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files, table};
+use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files, table, tails};
 use crate::fs::open_files::handles::Handles;
 use crate::fs::schemas::{self, SCHEMAS};
 use crate::units::{Offset, Period};
@@ -77,6 +77,10 @@ impl Resolver<'_> {
     /// # Errors
     /// [`FsError::NotFound`], or if the source can't be read.
     pub(super) fn child(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
+        tails::unexpired(self.handles, self.named(parent, name)?)
+    }
+
+    fn named(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
         let text = name.to_str().ok_or(FsError::NotFound);
         match parent {
             Node::Root => root_child(self.call, text?),
@@ -362,7 +366,7 @@ fn range(
     };
     let resolve = |place: OffsetExpr| -> Result<Offset, FsError> {
         let beyond = if matches!(place, OffsetExpr::After(..)) { log_end } else { log_start };
-        Ok(offset_of(snapshot, place)?.unwrap_or(beyond).max(log_start))
+        Ok(offsets::offset_in_log(snapshot, place, log_end)?.unwrap_or(beyond).max(log_start))
     };
     let start = from.map_or(Ok(log_start), &resolve)?;
     let end = match to {

@@ -11,6 +11,8 @@
 //! | `table` | the tables of topics and partitions |
 //! | `tails` | where each `tail` begins |
 //! | `deferred` | answers look-ups that take long before their nodes are found |
+//! | `reach` | says how a name depends on the end of the log |
+//! | `reservations` | keeps a name on one file from a program's `stat` to its `open` |
 //! | `current` | checks whether a name still stands for the same node |
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
 //! | `unreadable` | stand-ins for the names of a partition that can't be read |
@@ -37,7 +39,9 @@ pub mod lookup;
 pub mod node;
 pub(super) mod offsets;
 pub(super) mod paths;
+pub(super) mod reach;
 mod records;
+pub(super) mod reservations;
 pub(super) mod source_files;
 pub mod suggest;
 mod table;
@@ -55,6 +59,7 @@ use crate::fs::names::deferred::Deferred;
 use crate::fs::names::forgetting::{Forget, Forgetting};
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::Node;
+use crate::fs::names::reservations::Reservations;
 use crate::fs::names::tails::Tails;
 use crate::fs::views::PartitionName;
 
@@ -72,6 +77,7 @@ pub struct Names {
     /// Where each `tail` begins.
     pub(super) tails: Tails,
     pub(super) forgetting: Forgetting,
+    pub(super) reservations: Reservations,
 }
 
 impl Names {

@@ -24,6 +24,13 @@ pub use {FollowStart as Since, PeriodFile as Timed};
 
 /// Where a tail begins if that is found when it is opened: a look-up must not read records over the network.
 pub(crate) const AT_OPENING: Offset = Offset(i64::MAX);
+/// So many offsets up to [`AT_OPENING`] have its meaning. They tell a new tail from expired ones that programs still have open.
+pub(crate) const OPENING_STARTS: i64 = 4096;
+
+/// Whether a tail with this start finds its first record when it is opened.
+pub(crate) const fn is_at_opening(start: Offset) -> bool {
+    start.0 > AT_OPENING.0 - OPENING_STARTS
+}
 
 /// The path of a topic's `README.txt`, as seen from `schemas`. No name in that directory has a slash.
 const TOPIC_README: &str = "../README.txt";
@@ -155,6 +162,13 @@ pub struct AllRecords {
     pub ends: Option<Arc<[Offset]>>,
     /// A hash of the partitions and their generations.
     pub stamp: u64,
+}
+
+impl AllRecords {
+    /// See [`Records::begins_at_opening`].
+    pub(crate) fn begins_at_opening(&self) -> bool {
+        self.kind == AllKind::Tail && self.starts.iter().all(|start| is_at_opening(*start))
+    }
 }
 
 /// The kind of a file of merged records.
@@ -383,6 +397,13 @@ pub struct Records {
     pub generation: u64,
 }
 
+impl Records {
+    /// Whether this is a tail that finds its first record when it is opened.
+    pub(crate) fn begins_at_opening(&self) -> bool {
+        self.kind == RecordsKind::Tail && is_at_opening(self.start)
+    }
+}
+
 /// The kind of a file of rendered records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RecordsKind {
@@ -425,6 +446,15 @@ impl Node {
             Self::OfAll(_, AllItem::Records(records)) => records.format,
             _ => return None,
         })
+    }
+
+    /// Whether this is a `log` or a `tail`, which grow while they are open.
+    pub(crate) const fn is_growing(&self) -> bool {
+        matches!(
+            self,
+            Self::Of(_, Item::Records(Records { kind: RecordsKind::Log | RecordsKind::Tail, .. }))
+                | Self::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Log | AllKind::Tail, .. }))
+        )
     }
 
     /// Whether the node's path has `@decoded`.

@@ -173,11 +173,20 @@ fn epoch(name: &str) -> Option<Number> {
 
 /// Returns the absolute offset; `None` if there are fewer records before or after it.
 pub(crate) fn offset_of(snapshot: &Snapshot, place: OffsetExpr) -> Result<Option<Offset>, FsError> {
+    offset_in_log(snapshot, place, ALL_OFFSETS.end)
+}
+
+/// Like [`offset_of`], but `last-N` counts from `log_end`, even if the log has grown since.
+pub(super) fn offset_in_log(
+    snapshot: &Snapshot,
+    place: OffsetExpr,
+    log_end: Offset,
+) -> Result<Option<Offset>, FsError> {
     let Range { start, end } = ALL_OFFSETS;
     let backwards = |found: Option<Offset>, from| (found, found.unwrap_or(start)..from);
     let (found, counted) = match place {
         OffsetExpr::At(offset) => return Ok(Some(offset)),
-        OffsetExpr::FromEnd(count) => backwards(snapshot.nth_from_end(count)?, end),
+        OffsetExpr::FromEnd(count) => backwards(snapshot.nth_before(log_end, count)?, end),
         OffsetExpr::Before(offset, count) => backwards(snapshot.nth_before(offset, count)?, offset),
         OffsetExpr::After(offset, count) => {
             let found = snapshot.nth_at(offset.next(), count.saturating_sub(1))?;

@@ -5,7 +5,7 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::{
-    AT_OPENING, AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, RecordsKind,
+    AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, RecordsKind,
 };
 use crate::fs::names::walk::ExistingPath;
 use crate::log::partition::ALL_OFFSETS;
@@ -51,7 +51,7 @@ impl Fs {
         let mut all = Vec::new();
         for key in call.partitions_in(node) {
             let (offsets, kind) = match node {
-                Node::Of(_, Item::Records(records)) if records.start == AT_OPENING => {
+                Node::Of(_, Item::Records(records)) if records.begins_at_opening() => {
                     let count = call.of_topic(&key.topic).options.tail_records;
                     (call.snapshot(&key)?.start_of_last(count)?..NO_END, AllKind::Tail)
                 }

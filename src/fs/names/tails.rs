@@ -7,24 +7,27 @@
 //! The same happens when a partition is added, and when retention deletes the first records of an open tail, unless the
 //! handle keeps their segments. `tail -F` would print the new file from its start. So a program that can read on in the old
 //! tail sees the new one under the old inode number, and stays with the one that it has open.
+//!
+//! The tail of a remote source finds its first record only when it is opened, so its node has no real start.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use crate::fs::attributes::callers::is_same_process;
 use crate::fs::call::Call;
-use crate::fs::content::merging::stamp;
 use crate::fs::error::FsError;
 
 use crate::catalog::Tree;
 use crate::fs::names::node::{
-    AT_OPENING, AllItem, AllKey, AllKind, Item, Node, PartitionKey, Records, RecordsKind,
+    AT_OPENING, AllItem, AllKey, AllKind, Item, Node, OPENING_STARTS, PartitionKey, Records, RecordsKind,
+    is_at_opening,
 };
 use crate::fs::open_files::handles::{Content, Handle, Handles, PinnedSegments};
 use crate::units::Offset;
+use crate::view::files::place::LogChange;
 use crate::view::formats::format::Format;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -44,14 +47,8 @@ pub(crate) struct Tails {
     openers: Mutex<HashMap<TailOf, Openers>>,
 }
 
-/// The programs that have tails of the same partitions open.
-#[derive(Debug, Default)]
-struct Openers {
-    /// By the number of the handle.
-    threads: BTreeMap<u64, u32>,
-    /// The formats that were looked up meanwhile. For the others, the kernel may have a name from before the first opening.
-    looked_up: HashSet<Format>,
-}
+/// The threads that have tails of the same partitions open, by the number of the handle.
+type Openers = BTreeMap<u64, u32>;
 
 /// The first records of a tail.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,8 +78,8 @@ pub(crate) struct Window {
 /// Whether `node` is a tail whose start is determined when it is opened.
 pub(crate) fn begins_at_opening(node: &Node) -> bool {
     match node {
-        Node::Of(_, Item::Records(records)) => records.start == AT_OPENING,
-        Node::OfAll(_, AllItem::Records(records)) => records.starts.contains(&AT_OPENING),
+        Node::Of(_, Item::Records(records)) => records.begins_at_opening(),
+        Node::OfAll(_, AllItem::Records(records)) => records.begins_at_opening(),
         _ => false,
     }
 }
@@ -112,7 +109,7 @@ pub(crate) fn pinned_tail(
 ) -> Option<PinnedSegments> {
     let start = *begin.starts.first()?;
     let searched = (TailOf::Partition(key.clone()), begin.clone());
-    if start == AT_OPENING {
+    if is_at_opening(start) {
         return None;
     }
     let begins_there =
@@ -128,22 +125,41 @@ pub(crate) fn pinned_tail(
     }
 }
 
-/// Whether an open tail can be read on. At most, partitions were added, and retention has deleted records that the tail
+/// Whether programs have a tail open that began at its opening, and whose first records retention has deleted since.
+pub(super) fn has_expired(handles: &Handles, node: &Node) -> Result<bool, FsError> {
+    let open = begins_at_opening(node).then(|| handles.content_of(|handle| *handle.node == *node)).flatten();
+    for place in open.iter().flat_map(Content::first_places) {
+        if place.offset < place.partition.log_start()? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns `node`, or the next tail of its name if it [has expired](has_expired).
+pub(super) fn unexpired(handles: &Handles, mut node: Node) -> Result<Node, FsError> {
+    for number in 1..OPENING_STARTS {
+        if !has_expired(handles, &node)? {
+            break;
+        }
+        let start = AT_OPENING.plus(-number);
+        match &mut node {
+            Node::Of(_, Item::Records(records)) => records.start = start,
+            Node::OfAll(_, AllItem::Records(records)) => {
+                records.starts = vec![start; records.starts.len()].into();
+            }
+            _ => break,
+        }
+    }
+    Ok(node)
+}
+
+/// Whether an open tail can be read on. At most, partitions were added, and retention or compaction has removed records that the tail
 /// knows.
 fn goes_on(call: &Call<'_>, handle: &Handle) -> bool {
-    let Some((of, begin)) = tail_of_node(&handle.node) else { return false };
     let check = || {
-        let now = match (&of, &handle.content) {
-            (TailOf::Partition(key), _) => call.partition(key)?.generation()?,
-            (TailOf::All(key), Content::Merged(merged)) => {
-                call.look_at_topic(&key.topic);
-                let first = merged.partitions().into_iter().take(begin.starts.len());
-                let first = first.map(|one| call.partition(&key.partition(&one.label.as_str().into())));
-                stamp(&first.collect::<Result<Vec<_>, _>>()?)?
-            }
-            (TailOf::All(_), _) => return Ok(false),
-        };
-        Ok(now == begin.stamp && handle.content.size(Effort::Bytes(CHEAP_BYTES)).map(|_| true)?)
+        let is_continuous = call.change_at(&handle.content.first_places())? != LogChange::Rewritten;
+        Ok(is_continuous && handle.content.size(Effort::Bytes(CHEAP_BYTES)).map(|_| true)?)
     };
     call.retry_if_source_changed(check).unwrap_or(false)
 }
@@ -208,42 +224,39 @@ impl Tails {
         let Some((of, begin)) = &tail_of_node(node) else { return };
         let mut all = self.windows.lock();
         let windows = all.entry(of.clone()).or_default();
+        let begins_no_earlier = |newest: &Window| {
+            newest.begin.starts.iter().zip(&*begin.starts).all(|(newest, own)| newest >= own)
+        };
+        let is_long_enough = windows.last().is_some_and(begins_no_earlier);
         match windows.iter_mut().rev().find(|window| window.begin == *begin) {
             Some(window) => window.opens += 1,
             // The tail moved up between the look-up and the opening.
-            None => windows.insert(0, Window { begin: begin.clone(), ends: Arc::default(), opens: 1 }),
+            None if is_long_enough => {
+                windows.insert(0, Window { begin: begin.clone(), ends: Arc::default(), opens: 1 });
+            }
+            // `tail -F` goes on at its own offset, which would leave other programs too few records.
+            None => {}
         }
     }
 
     /// Notes the thread that has opened the handle with this number, if it is a tail. 0 stands for an unknown thread.
     pub(crate) fn note_opener(&self, number: u64, node: &Node, thread: u32) {
         if let Some((of, _)) = tail_of_node(node).filter(|_| thread != 0) {
-            self.openers.lock().entry(of).or_default().threads.insert(number, thread);
+            self.openers.lock().entry(of).or_default().insert(number, thread);
         }
     }
 
-    /// Notes the result of a look-up.
-    pub(crate) fn looked_up(&self, node: &Node) {
-        if let Some((of, _)) = tail_of_node(node)
-            && let Some(openers) = self.openers.lock().get_mut(&of)
-        {
-            openers.looked_up.extend(node.format());
-        }
-    }
-
-    /// Whether `node` is a tail that was looked up while a program has one of the same partitions open.
-    pub(crate) fn has_uncached_name(&self, node: &Node) -> bool {
-        tail_of_node(node).zip(node.format()).is_some_and(|((of, _), format)| {
-            self.openers.lock().get(&of).is_some_and(|openers| openers.looked_up.contains(&format))
-        })
+    /// Returns the thread that has opened the handle with this number, if it is a tail.
+    pub(crate) fn opener(&self, number: u64, node: &Node) -> Option<u32> {
+        self.openers.lock().get(&tail_of_node(node)?.0)?.get(&number).copied()
     }
 
     /// Counts a closed handle.
     pub(crate) fn released(&self, number: u64, node: &Node) {
         let Some((of, begin)) = &tail_of_node(node) else { return };
         if let Entry::Occupied(mut openers) = self.openers.lock().entry(of.clone()) {
-            openers.get_mut().threads.remove(&number);
-            if openers.get().threads.is_empty() {
+            openers.get_mut().remove(&number);
+            if openers.get().is_empty() {
                 openers.remove();
             }
         }
@@ -302,11 +315,8 @@ impl Tails {
     /// Returns the inodes of the tails with the same name as `node` that the process of `caller` has opened and can read on.
     /// The first one was opened first.
     pub(crate) fn followed(&self, call: &Call<'_>, handles: &Handles, caller: u32, node: &Node) -> Vec<u64> {
-        // Retention doesn't replace a tail that begins when it is opened, but a new partition does.
-        let may_be_replaced =
-            |(of, _): &(TailOf, _)| matches!(of, TailOf::All(_)) || !begins_at_opening(node);
-        let Some((of, _)) = tail_of_node(node).filter(may_be_replaced) else { return Vec::new() };
-        let openers = self.openers.lock().get(&of).map(|openers| openers.threads.clone()).unwrap_or_default();
+        let Some((of, _)) = tail_of_node(node) else { return Vec::new() };
+        let openers = self.openers.lock().get(&of).cloned().unwrap_or_default();
         let own = openers.into_iter().filter(|(_, opener)| is_same_process(caller, *opener));
         let handles = own.filter_map(|(number, _)| handles.get(number).ok());
         let followed =

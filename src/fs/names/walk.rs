@@ -20,8 +20,9 @@ use crate::fs::gaps::{self, Moment};
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::inodes::Entry;
-use crate::fs::names::node::{Item, Node, PartitionKey, Records, RecordsKind};
+use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey, Records, RecordsKind};
 use crate::fs::names::{all, listing, unreadable};
+use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::Content;
 use crate::fs::{narrowing, schemas};
 use crate::log::gap::Deletions;
@@ -266,6 +267,16 @@ impl Fs {
         let tail =
             |start| Node::Of(key.clone(), Item::Records(Records { kind: RecordsKind::Tail, start, ..*log }));
         Ok(start.map(tail))
+    }
+
+    /// Returns a stream of the records that come after the position `at` of a growing file, which was just read up to there. Unlike
+    /// the file, it goes on through compaction. `None` for other files.
+    pub(crate) fn follow_after(&self, node: &Node, content: &Content, at: u64) -> Option<Content> {
+        let places = node.is_growing().then(|| content.places_at(at))??;
+        let follow = Follow { format: node.format()?, since: FollowStart::Offset(Offset(0)) };
+        let counts = self.topic_counts.of(node.topic());
+        let file = FollowFile::open_at(&self.call(), node, follow, &places, counts, Arc::default());
+        Some(Content::Follow(Arc::new(file.ok()?)))
     }
 
     /// Returns the node for `name` in the directory `parent`.

@@ -1,5 +1,6 @@
 //! `follow`: a file that never ends. Its readers wait for new records.
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,8 +13,10 @@ use crate::fs::open_files::watches::Watches;
 use crate::log::LogError;
 use crate::log::partition::announce;
 use crate::units::{Offset, Period};
+use crate::view::files::place::PlaceInLog;
 use crate::view::find::following::{FollowResult, Following};
 use crate::view::find::passing::Filter;
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
 
@@ -60,10 +63,28 @@ impl FollowFile {
     pub(crate) fn open(
         call: &Call<'_>,
         node: &Node,
-        Follow { format, since }: Follow,
+        follow: Follow,
         counts: Arc<TopicCounts>,
         is_over: Arc<AtomicBool>,
     ) -> Result<Self, FsError> {
+        Self::open_at(call, node, follow, &[], counts, is_over)
+    }
+
+    /// Like [`Self::open`], but the partitions that have a place begin there.
+    pub(crate) fn open_at(
+        call: &Call<'_>,
+        node: &Node,
+        Follow { format, since }: Follow,
+        places: &[PlaceInLog],
+        counts: Arc<TopicCounts>,
+        is_over: Arc<AtomicBool>,
+    ) -> Result<Self, FsError> {
+        let offsets = HashMap::<_, _>::from_iter(
+            places.iter().map(|place| (place.partition.name.partition, place.offset)),
+        );
+        let start_of = |view: &PartitionView| {
+            offsets.get(&view.partition.name.partition).map_or(since, |next| FollowStart::Offset(*next))
+        };
         let filter = match since {
             FollowStart::Time(from) => Filter::Period(Period { from, ..Period::ALL }),
             FollowStart::Now | FollowStart::Offset(_) => Filter::Everything,
@@ -77,14 +98,16 @@ impl FollowFile {
         };
         if let Node::OfAll(key, _) = node {
             let file = new(key.isolation, Watches::of_topic(call, &key.topic));
-            return file.follow_new_partitions(call, since).map(|()| file);
+            return file.follow_new_partitions(call, &start_of).map(|()| file);
         }
         let key = node.partition().ok_or(FsError::NotFound)?;
         let view = call.view(key)?;
         // The watch begins before the end is looked up, so that no record in between is missed.
         let file = new(key.isolation, Watches::of_partition(call, &view));
-        let start = first_offset(&view.snapshot(key.isolation)?, since)?;
-        file.following.add(view, start);
+        let start = first_offset(&view.snapshot(key.isolation)?, start_of(&view))?;
+        // In an outage, a cluster's follower waits for the watch. A directory's watch may be later than a reader.
+        let watched = if view.partition.is_fetched_on_demand() { file.watches.all() } else { Vec::new() };
+        file.following.add_watched(view, start, watched);
         Ok(file)
     }
 
@@ -92,7 +115,7 @@ impl FollowFile {
     pub(crate) fn read(&self, call: &Call<'_>, len: usize) -> Result<FollowRead, FsError> {
         // The counter is read first, so that no change during this read is missed.
         let changes = self.changes();
-        self.follow_new_partitions(call, FROM_FIRST_RECORD)?;
+        self.follow_new_partitions(call, &|_| FROM_FIRST_RECORD)?;
         let len = if len >= NEVER_FILLED { len - 1 } else { len };
         let mut out = Vec::new();
         if self.is_over() {
@@ -124,10 +147,15 @@ impl FollowFile {
     }
 
     /// If the file shows a whole topic, adds the partitions that it doesn't follow yet.
-    fn follow_new_partitions(&self, call: &Call<'_>, since: FollowStart) -> Result<(), FsError> {
+    fn follow_new_partitions(
+        &self,
+        call: &Call<'_>,
+        start_of: &dyn Fn(&PartitionView) -> FollowStart,
+    ) -> Result<(), FsError> {
         let mut behind = Vec::new();
         self.watches.for_each_new_partition(call, |view, watched| {
             let snapshot = view.snapshot(self.isolation)?;
+            let since = start_of(&view);
             let start = first_offset(&snapshot, since)?;
             if since != FollowStart::Now {
                 behind.push((view.partition.clone(), start));
@@ -143,7 +171,7 @@ impl FollowFile {
 
     /// Like [`Self::is_ready`], and also notices partitions that were added.
     pub(crate) fn is_ready_or_new(&self, call: &Call<'_>) -> bool {
-        self.follow_new_partitions(call, FROM_FIRST_RECORD).is_err() || self.is_ready()
+        self.follow_new_partitions(call, &|_| FROM_FIRST_RECORD).is_err() || self.is_ready()
     }
 
     /// Reads up to `len` bytes, and waits until there are some.

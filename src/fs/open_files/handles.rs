@@ -24,6 +24,7 @@ use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::dump::file::DumpFile;
 use crate::view::error::ViewError;
 use crate::view::files::ahead::Reader;
+use crate::view::files::place::PlaceInLog;
 use crate::view::files::record_file::RecordFile;
 use crate::view::find::filtered::Filtered;
 use crate::view::find::key_history::KeyHistory;
@@ -90,6 +91,24 @@ impl Content {
             Self::KeyHistory(history) => history.size(effort),
             Self::Suspects(view) => Ok(view.suspects(effort)?.map(|suspects| suspects.size())),
             _ => Ok(None),
+        }
+    }
+
+    /// Returns where a file of records begins in each partition. It is empty for other contents.
+    pub(crate) fn first_places(&self) -> Vec<PlaceInLog> {
+        match self {
+            Self::RecordFile(record_file, _) => vec![record_file.first_place()],
+            Self::Merged(merged) => merged.first_places(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the places of a reader that has just read up to the position `at`, if they can be found.
+    pub(crate) fn places_at(&self, at: u64) -> Option<Vec<PlaceInLog>> {
+        match self {
+            Self::RecordFile(record_file, _) => Some(vec![record_file.place_at(at).ok()??]),
+            Self::Merged(merged) => merged.places_at(at),
+            _ => None,
         }
     }
 
@@ -171,6 +190,22 @@ impl Handles {
         let number = state.0;
         state.1.insert(number, Arc::new(handle));
         number
+    }
+
+    /// Like [`Self::add`], but takes the content of another handle of the same node. The kernel has one size for both.
+    pub(in crate::fs) fn add_sharing(&self, mut handle: Handle) -> u64 {
+        let (last_number, handles) = &mut *self.state.lock();
+        if let Some(other) = handles.values().find(|other| other.node == handle.node) {
+            handle.content = other.content.clone();
+        }
+        *last_number += 1;
+        handles.insert(*last_number, Arc::new(handle));
+        *last_number
+    }
+
+    /// Returns the handles that `is_wanted` accepts.
+    pub(in crate::fs) fn all(&self, is_wanted: impl Fn(&Handle) -> bool) -> Vec<Arc<Handle>> {
+        self.state.lock().1.values().filter(|handle| is_wanted(handle)).cloned().collect()
     }
 
     pub(in crate::fs) fn replace(&self, number: u64, handle: Handle) {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`handles`] | the open files by handle number |
 //! | `openers` | the handles of `less`, `tail` and the like |
+//! | `name_followers` | how far each `tail -F` has read |
 //! | [`waiting`], [`measuring`] | requests that wait for sizes and indexes; finding these in the background |
 //! | [`follow`] | files whose readers wait for new records |
 //! | [`growing`] | tells programs that watch a file of its growth |
@@ -13,6 +14,7 @@ pub mod follow;
 pub mod growing;
 pub mod handles;
 pub mod measuring;
+pub(super) mod name_followers;
 mod openers;
 pub mod waiting;
 pub(crate) mod watches;
@@ -30,6 +32,7 @@ use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::growing::Growing;
 use crate::fs::open_files::handles::{Content, Handles};
 use crate::fs::open_files::measuring::Measuring;
+use crate::fs::open_files::name_followers::NameFollowers;
 use crate::fs::open_files::openers::Openers;
 use crate::storage::files::SourceFile;
 use crate::threads::signal::Signal;
@@ -40,6 +43,7 @@ pub struct OpenFiles {
     pub(super) handles: Handles,
     pub(crate) reported_sizes: ReportedSizes,
     pub(crate) openers: Openers,
+    pub(super) name_followers: NameFollowers,
     pub(super) size_waits: SizeWaits,
     pub(super) measuring: Measuring,
     pub(super) end_readers: EndReaders,
@@ -58,6 +62,7 @@ impl OpenFiles {
             handles: Handles::default(),
             reported_sizes: ReportedSizes::default(),
             openers: Openers::default(),
+            name_followers: NameFollowers::default(),
             size_waits: SizeWaits::default(),
             measuring: Measuring::new(signal),
             end_readers: EndReaders::default(),

@@ -48,6 +48,10 @@ impl Watches {
         Watched::changes_of(&watched).wrapping_add(watched.len() as u64)
     }
 
+    pub(crate) fn all(&self) -> Vec<Arc<Watched>> {
+        self.watched.lock().clone()
+    }
+
     /// The number of watches.
     pub(crate) fn count(&self) -> usize {
         self.watched.lock().len()

@@ -298,7 +298,9 @@ impl Session<'_> {
             let scanned = rows.offsets();
             let offsets = scanned.start.max(piece.offsets().start)..scanned.end;
             if rows.is_known() {
-                Tables::add_log(&piece.snapshot.listed_anew(), rows, &mut self.verdict.faults)?;
+                // The scan may have gone beyond the last stable offset of the piece's snapshot.
+                let now = piece.snapshot.view().snapshot(piece.snapshot.isolation())?;
+                Tables::add_log(&now, rows, &mut self.verdict.faults)?;
             }
             if !rows.is_known() || offsets.is_empty() {
                 self.merge.close(piece.lane);

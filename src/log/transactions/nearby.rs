@@ -9,25 +9,34 @@ use std::sync::Arc;
 
 use lru::LruCache;
 use parking_lot::Mutex;
+use roaring::RoaringTreemap;
 
 use crate::log::LogError;
+use crate::log::batches::scan::Step;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
-use crate::log::transactions::{ScanState, TransactionOutcomes, apply, scanned};
+use crate::log::source::SegmentId;
+use crate::log::transactions::events::{TxnEvent, TxnEventKind};
+use crate::log::transactions::{OpenTxn, ScanState, TransactionOutcomes, apply, scanned};
 use crate::storage::bounded;
 use crate::units::Offset;
 
 /// The number of segments in a partition whose results are kept.
 const KEPT_SEGMENTS: usize = 64;
+const KEPT_CONFIRMATIONS: usize = 16_384;
 
 /// The scans that began at the segments which were read last.
 #[derive(Debug)]
-pub struct NearbyTransactions(Mutex<LruCache<SegmentUid, ScanState>>);
+pub struct NearbyTransactions(Mutex<(LruCache<SegmentUid, ScanState>, Confirmations)>);
+
+/// The first offsets of transactions that a cluster still had after a later segment was fetched. A repeated scan must not ask again,
+/// since another answer would change the bytes of a file.
+type Confirmations = LruCache<(Offset, SegmentId), ()>;
 
 impl Default for NearbyTransactions {
     fn default() -> Self {
-        Self(Mutex::new(bounded::lru(KEPT_SEGMENTS)))
+        Self(Mutex::new((bounded::lru(KEPT_SEGMENTS), bounded::lru(KEPT_CONFIRMATIONS))))
     }
 }
 
@@ -54,31 +63,16 @@ impl NearbyTransactions {
         sidecars: Option<&Sidecars>,
     ) -> Result<Arc<TransactionOutcomes>, LogError> {
         let needed = last_stable.min(segment.next_segment_offset());
-        let mut scans = self.0.lock();
+        let (scans, confirmed) = &mut *self.0.lock();
         let state = scans.get_or_insert_mut(segment.uid, ScanState::default);
         if state.outcomes.last_stable() >= needed {
             return Ok(state.outcomes.clone());
         }
-        let segments = partition.segments()?;
-        let listed = |uid| segments.iter().find(|listed| listed.uid == uid).map(|listed| listed.base);
-        let resumed = state.at.and_then(|(uid, _)| listed(uid));
-        if resumed.is_none() {
-            *state = ScanState::default();
-        }
-        let unlisted = || partition.unlisted_runs()?.end_of(segment).map(|_| segment.base);
-        let first =
-            resumed.or_else(|| listed(segment.uid)).or_else(unlisted).ok_or_else(|| segment.stale())?;
-        for next in partition.segments_in(segments.clone(), first..Offset(i64::MAX))? {
-            let next = &next?;
-            let scanned = match state.at.filter(|(uid, _)| *uid == next.uid) {
-                Some((_, at)) => scanned::from(next, next.resume(Some(at)))?.0,
-                None => scanned::whole(next, sidecars)?,
-            };
-            apply(Arc::make_mut(&mut state.outcomes), next, &scanned);
-            state.at = Some((next.uid, scanned.at));
-            if state.outcomes.last_stable() >= needed {
-                break;
-            }
+        scan_on((state, confirmed), partition, segment, needed, sidecars)?;
+        if state.outcomes.last_stable() < needed && partition.is_fetched_on_demand() {
+            // For a fetch response, a broker reads its high watermark a moment before its last stable offset.
+            partition.renew_end()?;
+            scan_on((state, confirmed), partition, segment, needed, sidecars)?;
         }
         if let Some(open) = state.outcomes.open().first().filter(|open| open.first < needed) {
             let cause =
@@ -86,5 +80,93 @@ impl NearbyTransactions {
             return Err(segment.error(io::Error::new(io::ErrorKind::InvalidData, cause)));
         }
         Ok(state.outcomes.clone())
+    }
+}
+
+/// Continues the scan that began at `segment`, until all transactions below `needed` have their marker, or to the known end of the log.
+fn scan_on(
+    (state, confirmed): (&mut ScanState, &mut Confirmations),
+    partition: &Partition,
+    segment: &Segment,
+    needed: Offset,
+    sidecars: Option<&Sidecars>,
+) -> Result<(), LogError> {
+    let segments = partition.segments()?;
+    let listed = |uid| segments.iter().find(|listed| listed.uid == uid).map(|listed| listed.base);
+    let resumed = state.at.and_then(|(uid, _)| listed(uid));
+    if resumed.is_none() {
+        *state = ScanState::default();
+    }
+    let unlisted = || partition.unlisted_runs()?.end_of(segment).map(|_| segment.base);
+    let first = resumed.or_else(|| listed(segment.uid)).or_else(unlisted).ok_or_else(|| segment.stale())?;
+    for next in partition.segments_in(segments.clone(), first..Offset(i64::MAX))? {
+        let next = &next?;
+        if next.uid != segment.uid {
+            hide_cleaned(&mut state.outcomes, confirmed, partition, segment, next.id)?;
+        }
+        let scanned = match state.at.filter(|(uid, _)| *uid == next.uid) {
+            Some((_, at)) => scanned::from(next, next.resume(Some(at)))?.0,
+            None => scanned::whole(next, sidecars)?,
+        };
+        apply(Arc::make_mut(&mut state.outcomes), next, &scanned);
+        state.at = Some((next.uid, scanned.at));
+        if state.outcomes.last_stable() >= needed {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Aborts the open transactions whose records in `segment` the cluster no longer has. Call it after fetching the segment `next`.
+///
+/// The cleaner removes a marker after the records of its transaction. So a newer segment may lack the marker of cached records, and the
+/// producer's next COMMIT would show them. A record that is gone was aborted or replaced, so hiding it loses nothing.
+fn hide_cleaned(
+    outcomes: &mut Arc<TransactionOutcomes>,
+    confirmed: &mut Confirmations,
+    partition: &Partition,
+    segment: &Segment,
+    next: SegmentId,
+) -> Result<(), LogError> {
+    let end = segment.next_segment_offset();
+    let mut open = outcomes.open();
+    open.retain(|txn| txn.first < end && confirmed.get(&(txn.first, next)).is_none());
+    let gone = if open.is_empty() || partition.known_compaction().log_end.is_none() {
+        RoaringTreemap::new()
+    } else {
+        partition.removed_among(open.iter().map(|txn| txn.first))?
+    };
+    let is_gone = |txn: &OpenTxn| -> Result<bool, LogError> {
+        let offsets = offsets_of(txn, segment)?;
+        Ok(partition.removed_among(offsets.iter().copied())?.len() == offsets.len() as u64)
+    };
+    for txn in &open {
+        if gone.contains(txn.first.0.cast_unsigned()) && is_gone(txn)? {
+            let OpenTxn { producer, epoch, since: timestamp, .. } = *txn;
+            let abort =
+                TxnEvent { kind: TxnEventKind::Abort, producer, epoch, offset: end.plus(-1), timestamp };
+            Arc::make_mut(outcomes).apply(&abort);
+        } else {
+            confirmed.put((txn.first, next), ());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the offsets of the batches that an open transaction has in a segment.
+fn offsets_of(txn: &OpenTxn, segment: &Segment) -> Result<Vec<Offset>, LogError> {
+    let mut scanner = segment.scan(segment.start_near(txn.first)?)?;
+    let mut offsets = Vec::new();
+    loop {
+        match scanner.step().map_err(|error| segment.error(error))? {
+            Step::Batch { batch, .. }
+                if batch.header.producer_id == Some(txn.producer)
+                    && batch.header.last_offset >= txn.first =>
+            {
+                offsets.extend((batch.header.first_known().0..=batch.header.last_offset.0).map(Offset));
+            }
+            Step::Batch { .. } | Step::Damage(_) => {}
+            Step::End(_) => return Ok(offsets),
+        }
     }
 }

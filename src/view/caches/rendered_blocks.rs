@@ -439,8 +439,14 @@ impl RenderedBlocks {
 
     /// Drops all blocks except those that are being rendered.
     pub fn forget_made(&self) {
+        self.forget_unused(Duration::ZERO);
+    }
+
+    /// Like [`Self::forget_made`], but keeps the blocks that were used within the time `idle`.
+    pub(super) fn forget_unused(&self, idle: Duration) {
         let mut blocks = self.blocks.lock();
-        let made = blocks.by_use.iter().filter(|(_, entry)| !entry.block.is_being_made());
+        let unused = blocks.by_use.iter().rev().take_while(|(_, entry)| entry.used.elapsed() >= idle);
+        let made = unused.filter(|(_, entry)| !entry.block.is_being_made());
         made.map(|(key, _)| *key).collect::<Vec<_>>().iter().for_each(|key| blocks.forget(key));
     }
 
@@ -488,6 +494,17 @@ mod tests {
         assert_eq!(out.len(), part.len());
         assert!(out.iter().all(|piece| piece[..] == vec![byte; piece.len()]));
         is_made
+    }
+
+    #[test]
+    fn only_abandoned_blocks_are_dropped() {
+        const IDLE: Duration = Duration::from_secs(30);
+        let (blocks, _directory) = blocks(0);
+        let keys = keys(2);
+        assert!(keys.iter().all(|key| read(&blocks, *key, 100, 0..10)));
+        blocks.blocks.lock().by_use.peek_mut(&keys[0]).unwrap().used -= IDLE;
+        blocks.forget_unused(IDLE);
+        assert_eq!(Vec::from_iter(keys.iter().map(|key| read(&blocks, *key, 100, 10..20))), [true, false]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -133,10 +133,12 @@ impl Shared {
         result
     }
 
-    /// Drops rendered blocks and buffers if none were used since the last call.
+    /// Drops rendered blocks and buffers if none were used since the last call. Otherwise drops only old blocks.
     pub fn give_up_idle(&self) {
+        /// Readers of ranges leave blocks partly read, and a shared mount is never idle.
+        const ABANDONED: Duration = Duration::from_secs(30);
         if self.was_used.swap(false, Ordering::Relaxed) {
-            return;
+            return self.blocks.forget_unused(ABANDONED);
         }
         self.blocks.forget_made();
         self.buffers.give_up();

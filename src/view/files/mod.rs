@@ -7,6 +7,7 @@
 //! | [`measuring`], `frontier`, `saved` | measures a segment; one step of that; saves and loads the result |
 //! | [`render`] | reads the blocks of a segment: renders them, or visits their records |
 //! | [`ahead`], `early_output` | renders blocks ahead of sequential readers: in other threads, or while measuring |
+//! | `place` | the offset that a reader of a file has reached, and whether its log has changed since |
 //! | `progress`, `profile` | how far a file is measured; predicts the rest from samples |
 //!
 //! A block is a few batches, about 144 KiB together, or one larger batch. Its bounds depend on the source alone, so all formats
@@ -18,6 +19,7 @@ pub mod ahead;
 mod early_output;
 mod frontier;
 pub mod measuring;
+pub(crate) mod place;
 pub(crate) mod profile;
 pub(crate) mod progress;
 pub mod record_file;

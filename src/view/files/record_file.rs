@@ -4,6 +4,7 @@
 //! segment, and the last part may end there.
 
 mod parts;
+mod places;
 pub(crate) mod remaining;
 
 use std::ops::Range;

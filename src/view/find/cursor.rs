@@ -113,13 +113,18 @@ impl Cursor {
             *self = Self::new(self.view.clone(), start..end);
             return Some(next..start.min(end));
         }
-        // The cache may have evicted batches that the cluster has compacted since.
-        let is_first_failure = self.refetched.replace(next) != Some(next);
+        self.find_again().then_some(next..next)
+    }
+
+    /// Makes the next read look for its batch again, since a segment was replaced during the last one. The cache may have evicted batches
+    /// that the cluster has compacted since. Returns false if the reader has to fail.
+    pub(super) fn find_again(&mut self) -> bool {
+        let is_first_failure = self.refetched.replace(self.next) != Some(self.next);
         if !self.view.partition.makes_segments() || !is_first_failure || !self.leader_has_last_batch() {
-            return None;
+            return false;
         }
         self.at = None;
-        Some(next..next)
+        true
     }
 
     /// Whether the leader of a live cluster proves that no truncation has reached the last batch.
@@ -279,9 +284,22 @@ impl Cursor {
         else {
             // Compaction removes whole batches, but only from sealed segments. Retention deletes from the front, and
             // rolls the active segment before it deletes that.
-            return Ok(!last.was_active || self.view.partition.first_on_disk()? > last.offset);
+            return Ok(!last.was_active
+                || self.view.partition.first_on_disk()? > last.offset
+                || self.may_be_cleaned(last)?);
         };
-        Ok(header.leader_epoch == last.epoch && (header.crc == last.crc || !last.was_active))
+        Ok(header.leader_epoch == last.epoch
+            && (header.crc == last.crc
+                || !last.was_active
+                || !header.is_as_written() && self.may_be_cleaned(last)?))
+    }
+
+    /// Whether the segment of a batch has been sealed since it was read, and no later leader has replaced the batch.
+    fn may_be_cleaned(&self, last: LastBatch) -> Result<bool, LogError> {
+        let now = Snapshot::new(self.view.clone());
+        let is_sealed = now.segments()?.last().is_some_and(|active| active.base > last.offset);
+        let Some(epoch) = last.epoch.filter(|_| is_sealed) else { return Ok(is_sealed) };
+        Ok(now.end_of_epoch(epoch)?.is_some_and(|end| end > last.offset))
     }
 
     /// Reads a segment from the current position on.

@@ -18,6 +18,7 @@ use crate::view::caches::segment_map::SegmentMap;
 use crate::view::caches::spool::Spool;
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::measuring::Goal;
+use crate::view::files::place::PlaceInLog;
 use crate::view::files::progress::Progress;
 use crate::view::files::render::{for_each_batch, for_each_record, visit_measured};
 use crate::view::find::passing::{Candidate, Passing, Step, Walk};
@@ -89,6 +90,10 @@ impl Filtered {
             return Err(partition.stale());
         }
         Ok(())
+    }
+
+    pub(super) fn place(&self, offset: Offset) -> PlaceInLog {
+        PlaceInLog { partition: self.passing.view.partition.clone(), generation: self.generation, offset }
     }
 
     /// Adds the partition's path to an error of reading rendered records.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::format::batch::Batch;
 use crate::log::LogError;
+use crate::log::partition::Partition;
 use crate::units::{Offset, Position};
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
@@ -58,6 +59,7 @@ impl Follower {
     pub(super) fn find_next(&mut self) -> Result<NewRecords, ViewError> {
         let Self { cursor, isolation, format, filter } = self;
         let mut found = cursor.view.shared.queue();
+        let mut may_retry = true;
         loop {
             // Each segment needs a new snapshot, since there may be more records now.
             let reached = cursor.view.snapshot(*isolation).map_err(ViewError::from).and_then(|now| {
@@ -71,9 +73,18 @@ impl Follower {
                 _ if !found.is_empty() => return Ok(NewRecords::Records(found)),
                 Ok(Stop::Enough) => return Ok(NewRecords::NotYet),
                 Ok(Stop::End | Stop::Limit) => return Ok(NewRecords::Nothing),
+                // The cleaner may have replaced the segment after the listing.
+                Err(ViewError::Log(LogError::Stale { .. })) if may_retry => {
+                    may_retry = false;
+                    cursor.find_again();
+                }
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    pub(super) fn partition(&self) -> &Partition {
+        &self.cursor.view.partition
     }
 
     /// Adds the partition's path to an error of reading rendered records.

@@ -165,6 +165,16 @@ impl Streams {
                 source.idle_since = changes;
                 Ok(FollowResult::Nothing)
             }
+            // A cluster counts a change when it answers again, so its follower waits without a limit.
+            Err(error)
+                if is_timeout(&error)
+                    && changes.is_some()
+                    && source.follower.partition().is_fetched_on_demand() =>
+            {
+                tracing::warn!(%error, "a follower waits for the cluster");
+                source.idle_since = changes;
+                Ok(FollowResult::Nothing)
+            }
             Err(error) if is_timeout(&error) => {
                 self.timeout = Some(error);
                 Ok(FollowResult::NotYet)

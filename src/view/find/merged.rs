@@ -42,6 +42,7 @@ use crate::storage::files::memory;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::error::ViewError;
+use crate::view::files::place::PlaceInLog;
 use crate::view::files::progress::Progress;
 use crate::view::find::merged::backwards::{Advice, Backwards};
 use crate::view::find::merged::positions::Positions;
@@ -126,9 +127,29 @@ impl Merged {
         })
     }
 
-    /// Returns the partitions in the order in which they were added.
-    pub(crate) fn partitions(&self) -> Vec<Arc<Partition>> {
-        self.shares().iter().map(|share| share.partition().clone()).collect()
+    /// Returns where the file begins in each partition.
+    pub(crate) fn first_places(&self) -> Vec<PlaceInLog> {
+        self.places(&[])
+    }
+
+    /// Returns the places of a reader that has just read up to the position `at`. `None` within a record.
+    pub(crate) fn places_at(&self, at: u64) -> Option<Vec<PlaceInLog>> {
+        let offsets =
+            self.positions.lock().offsets_at(at.saturating_sub(self.format.header().len() as u64))?;
+        Some(self.places(&offsets))
+    }
+
+    /// Partitions that have joined later have no offset, and stand at their starts.
+    fn places(&self, offsets: &[Offset]) -> Vec<PlaceInLog> {
+        let place = |(index, share): (usize, &Arc<Share>)| {
+            share.records.place(offsets.get(index).copied().unwrap_or(share.range().start))
+        };
+        self.shares().iter().enumerate().map(place).collect()
+    }
+
+    /// Lets the next round begin at once, so that a program which opens the file gets all records up to now.
+    pub(crate) fn note_opening(&self) {
+        self.rounds.lock().last_added = None;
     }
 
     fn shares(&self) -> Arc<Vec<Arc<Share>>> {

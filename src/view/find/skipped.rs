@@ -66,7 +66,12 @@ impl Snapshot {
 
     /// Returns the offset at which the last `count` records begin. If there are fewer, a lost start of the log concerns them.
     pub(crate) fn start_of_last(&self, count: u64) -> Result<Offset, ViewError> {
-        let found = self.nth_from_end(count)?;
+        self.start_of_last_before(ALL_OFFSETS.end, count)
+    }
+
+    /// Like [`Self::start_of_last`], for a caller that has already chosen its end. The log may have grown since.
+    pub(crate) fn start_of_last_before(&self, end: Offset, count: u64) -> Result<Offset, ViewError> {
+        let found = self.nth_before(end, count)?;
         let wanted = found.unwrap_or(ALL_OFFSETS.start)..ALL_OFFSETS.end;
         self.check_uploads(wanted.clone())?;
         self.obey(self.gaps_before(&wanted)?)?;

@@ -56,6 +56,8 @@ struct Table {
 #[derive(Debug)]
 struct Scanned {
     rows: RoaringTreemap,
+    /// See [`Findings::undecided`]. It is empty once the rows are known to be present.
+    undecided: RoaringTreemap,
     offsets: Range<Offset>,
     continuity: Continuity,
 }

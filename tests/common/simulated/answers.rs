@@ -121,7 +121,7 @@ impl State {
         let partitions = requested.iter().map(|one| {
             let answer = ListOffsetsPartitionResponse::default().with_partition_index(one.partition_index);
             let found = match mentions[one.partition_index as usize] {
-                1 => self.offset_of(broker, one, request.replica_id),
+                1 => self.offset_of(broker, one, request),
                 _ => Err(ResponseError::InvalidRequest.code()),
             };
             match found {
@@ -141,15 +141,16 @@ impl State {
         &mut self,
         broker: usize,
         one: &ListOffsetsPartition,
-        sender: BrokerId,
+        request: &ListOffsetsRequest,
     ) -> Result<(i64, i64, i32), i16> {
         let log = self.log_for(ApiKey::ListOffsets, broker, one.partition_index, one.current_leader_epoch)?;
         let found = log.offset_at(one.timestamp);
         log.count_answer();
         let (mut offset, time, epoch) = found.map_err(|error| error.code())?;
         if one.timestamp == -1 {
+            offset = log.open_from.filter(|_| request.isolation_level == 1).unwrap_or(offset);
             // A consumer has the id -1, and learns only the high watermark.
-            if sender != BrokerId(-1) {
+            if request.replica_id != BrokerId(-1) {
                 self.writes.hides_unreplicated_end.map_or(Ok(()), Err)?;
                 offset += self.writes.unreplicated(one.partition_index);
             }

@@ -169,7 +169,7 @@ impl State {
         let data = PartitionData::default()
             .with_log_start_offset(log.start)
             .with_high_watermark(log.high_watermark())
-            .with_last_stable_offset(log.high_watermark());
+            .with_last_stable_offset(log.last_stable());
         let outcome = outcome(log, requested);
         log.count_answer();
         match outcome {

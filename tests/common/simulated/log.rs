@@ -13,6 +13,8 @@ pub struct Log {
     pub end: i64,
     pub leader: usize,
     pub epoch: i32,
+    /// The first offset of the oldest open transaction.
+    pub open_from: Option<i64>,
     pub(super) batches: Vec<Batch>,
     /// Whether compaction has ever removed a record.
     pub(super) has_gaps: bool,
@@ -50,7 +52,18 @@ impl Batch {
 impl Log {
     pub(super) fn led_by(leader: usize) -> Self {
         let (batches, epochs, former) = (Vec::new(), vec![(0, 0)], (leader, 0));
-        Self { start: 0, end: 0, leader, epoch: 0, batches, has_gaps: false, former, epochs, lag: None }
+        Self {
+            start: 0,
+            end: 0,
+            leader,
+            epoch: 0,
+            open_from: None,
+            batches,
+            has_gaps: false,
+            former,
+            epochs,
+            lag: None,
+        }
     }
 
     /// Appends one batch. Offsets between the log's end and the first record become a gap.
@@ -129,6 +142,10 @@ impl Log {
 
     pub(super) fn high_watermark(&self) -> i64 {
         self.lag.as_ref().map_or(self.end, |lag| lag.high_watermark)
+    }
+
+    pub(super) fn last_stable(&self) -> i64 {
+        self.open_from.unwrap_or_else(|| self.high_watermark())
     }
 
     pub(super) fn is_lagging(&self) -> bool {

@@ -62,6 +62,8 @@ pub struct State {
     pub retention: Option<(Traffic, i64)>,
     /// Once the brokers have sent so many bytes of batches, this changes the logs.
     pub change: Option<(usize, Change)>,
+    /// This changes the logs before the next fetch is answered.
+    pub change_at_fetch: Option<Change>,
     /// With a value, the cluster has a group, which so many more listings miss.
     pub handover: Option<usize>,
     /// The leaders name this broker for all fetches, as they do for a client with `client.rack`.
@@ -103,6 +105,7 @@ impl SimulatedCluster {
             hides_history: false,
             retention: None,
             change: None,
+            change_at_fetch: None,
             handover: None,
             follower: None,
             newest_fetch: 13,
@@ -191,6 +194,9 @@ impl Shared {
             ApiKey::Metadata => request.encode(&state.metadata(&request.decode())),
             ApiKey::Fetch => {
                 state.traffic.fetches += 1;
+                if let Some(change) = state.change_at_fetch.take() {
+                    change(&mut state.logs);
+                }
                 request.encode(&fetch::answer(&mut state, &self.changed, broker, &request.decode()))
             }
             ApiKey::ListOffsets => request.encode(&state.list_offsets(broker, &request.decode())),

@@ -76,6 +76,12 @@ impl Positions {
         }
     }
 
+    /// Returns the next offset of each partition, if a kept reader stands between two records at position `at`.
+    pub(super) fn offsets_at(&self, at: u64) -> Option<Arc<[Offset]>> {
+        let reader = self.readers.iter().rfind(|reader| reader.at == at && reader.left.is_empty());
+        reader.map(|reader| reader.checkpoint().offsets).or_else(|| (at == 0).then(Arc::default))
+    }
+
     /// Keeps a reader for the next read.
     pub(super) fn keep(&mut self, reader: Reader) {
         self.readers.push(reader);

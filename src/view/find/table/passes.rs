@@ -34,6 +34,7 @@ impl Table {
         }
         let scanned = lanes.zip(continuities).map(|(lane, continuity)| Scanned {
             rows: RoaringTreemap::new(),
+            undecided: std::mem::take(&mut findings[lane].undecided),
             offsets: findings[lane].offsets.clone(),
             continuity,
         });

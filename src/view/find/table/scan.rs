@@ -51,6 +51,8 @@ pub(super) struct Findings {
     pub(super) needs_later_end: bool,
     pub(super) keyless: u64,
     pub(super) key_versions: KeyVersions,
+    /// The offsets of the records whose transactions may have been aborted.
+    pub(super) undecided: RoaringTreemap,
     /// The reason why records of the table's time may be gone.
     pub(super) doubt: Option<String>,
 }
@@ -64,6 +66,8 @@ struct History {
     removed_end: Option<i64>,
     /// See [`Scan::removed`].
     removed: RoaringTreemap,
+    /// See [`Findings::undecided`].
+    undecided: RoaringTreemap,
     /// The offset after the last one that retention has deleted before its turn.
     deleted_end: Option<Offset>,
     /// The offset behind the last record before the time, and that of the first record which isn't before it.
@@ -91,6 +95,9 @@ impl Scan {
         while cursor.next < offsets.end && !matches!(stop, Stop::End | Stop::Limit) {
             let read = cursor.read_segment(&snapshot.listed_anew(), None, &mut |reader, batch, _| {
                 let before = found.len();
+                if batch.header.is_transactional && self.isolation == Isolation::ReadUncommitted {
+                    history.add_undecided(&batch.header, view);
+                }
                 let visited = reader.visit(batch, &mut decoder, |records| {
                     self.add(lane, records, offsets.end, &mut found, &mut history);
                 })?;
@@ -143,6 +150,7 @@ impl Scan {
             keyless: history.keyless,
             doubt: self.time.and_then(|_| history.doubt(view, start)),
             key_versions: history.key_versions,
+            undecided: history.undecided,
         }
     }
 
@@ -164,9 +172,15 @@ impl Scan {
             history.early_end = history.next;
             history.key_versions.add(&record);
             let mut value = record.value;
-            if history.removed.contains(record.offset.0.cast_unsigned()) {
+            let number = record.offset.0.cast_unsigned();
+            if history.removed.contains(number) {
+                history.removed_end = Some(history.next);
+                // The cleaner removes an aborted record without a successor, and keeps the value before it.
+                if history.undecided.contains(number) {
+                    continue;
+                }
                 // The key is deleted, unless a later record has replaced this one.
-                (value, history.removed_end) = (None, Some(history.next));
+                value = None;
             }
             match record.key {
                 Some(key) => found.push(Update::new(self.seed, lane, record.offset, key, value)),
@@ -186,6 +200,7 @@ impl Findings {
         self.needs_later_end = later.needs_later_end;
         self.keyless += later.keyless;
         self.key_versions.extend(&later.key_versions);
+        self.undecided |= &later.undecided;
     }
 }
 
@@ -194,6 +209,14 @@ impl History {
     fn skip_to(&mut self, offset: i64) {
         if offset > self.next {
             self.removed_end = Some(offset);
+        }
+    }
+
+    /// Only a live cluster is asked about removed records.
+    fn add_undecided(&mut self, header: &Header, view: &PartitionView) {
+        if view.partition.is_fetched_on_demand() && !header.is_control {
+            self.undecided
+                .insert_range(header.first_known().0.cast_unsigned()..=header.last_offset.0.cast_unsigned());
         }
     }
 

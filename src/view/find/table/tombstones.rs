@@ -1,7 +1,8 @@
 //! Guards against tombstones that the cleaner removes after a table has read their values, but before it reaches them.
 //!
 //! Such a value is gone from the cluster too. So the brokers are asked about the rows that are in doubt. If one is gone, the scan is
-//! repeated from the cache, and takes that record for a tombstone.
+//! repeated from the cache, and takes that record for a tombstone. A record of a transaction may be gone because it was aborted, so the
+//! scan only leaves it out. Then the key's earlier record is a row, and is asked about in its turn.
 
 use std::ops::Range;
 
@@ -26,14 +27,26 @@ impl Table {
         let mut removed = ByLane::new();
         let Some(history) = first.history() else { return scan(removed) };
         for _ in 0..MAX_SCANS {
-            let found = scan(removed.clone())?;
+            let mut found = scan(removed.clone())?;
             let logs =
                 Vec::from_iter(views().zip(&found.0).map(|(view, own)| (&**view.partition, &own.rows)));
             let gone = history.removed_among(&logs)?;
             if gone.iter().all(RoaringTreemap::is_empty) {
                 views().for_each(|view| view.warn_of_mixed_replicas());
+                found.0.iter_mut().for_each(|own| own.undecided.clear());
                 return Ok(found);
             }
+            // A key may have many records of transactions, and each would take a scan of its own.
+            let has_lost_undecided =
+                |(own, gone): &(&Scanned, &RoaringTreemap)| !own.undecided.is_disjoint(gone);
+            let none = RoaringTreemap::new();
+            let undecided = found
+                .0
+                .iter()
+                .zip(&gone)
+                .map(|both| if has_lost_undecided(&both) { &both.0.undecided } else { &none });
+            let logs = Vec::from_iter(views().map(|view| &**view.partition).zip(undecided));
+            let gone = gone.iter().zip(history.removed_among(&logs)?).map(|(rows, others)| rows | others);
             lanes.clone().zip(gone).for_each(|(lane, own)| *removed.entry(lane).or_default() |= own);
         }
         Err(first.stale().into())

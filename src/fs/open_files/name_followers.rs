@@ -1,0 +1,196 @@
+//! Lets `tail -F` print each record once.
+//!
+//! `tail -F` opens its name again now and then. If that is another file, or if its own one fails, it prints the new file from the start.
+//! So the mount remembers how far each such program has read, and chooses the file that the name stands for in that program:
+//!
+//! | since its last read | it gets |
+//! |---|---|
+//! | nothing has happened to the records that it still needs | the file that it has open |
+//! | they were compacted, or it has closed the file after an error | a file that begins with its next offset |
+//! | the log was truncated or replaced | the file that all programs get, and the mount logs a warning |
+
+use std::collections::HashMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::fs::call::Call;
+use crate::fs::error::FsError;
+use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
+use crate::fs::names::paths::path_of;
+use crate::fs::open_files::handles::Handle;
+use crate::units::Offset;
+use crate::view::files::place::{LogChange, PlaceInLog};
+use crate::view::scope::{CHEAP_BYTES, Effort};
+
+/// The names that programs follow.
+#[derive(Debug, Default)]
+pub(crate) struct NameFollowers(Mutex<FollowedNames>);
+
+#[derive(Debug, Default)]
+struct FollowedNames {
+    /// By the id of the thread, and the path.
+    by_thread: HashMap<u32, HashMap<String, FollowedFile>>,
+    /// The keys of the files that are open, by the number of their handle.
+    open: HashMap<u64, (u32, String)>,
+}
+
+/// The file from which a program prints a name.
+#[derive(Debug, Clone)]
+struct FollowedFile {
+    number: u64,
+    /// `None` once the program has closed the file.
+    handle: Option<Arc<Handle>>,
+    /// The next offsets that the program needs. `None` if they are unknown.
+    places: Option<Vec<PlaceInLog>>,
+    has_failed_read: bool,
+}
+
+/// Says how a program goes on with a name that it follows.
+#[derive(Debug)]
+pub(crate) enum Course {
+    /// With the file that it has open.
+    ReadsOn(Arc<Handle>),
+    /// With a new file that begins at these places.
+    Resumes(Vec<PlaceInLog>),
+    /// With the file that all programs get.
+    StartsOver,
+}
+
+impl NameFollowers {
+    /// Returns how the thread `caller` goes on with the name of `node`. `None` unless it follows that name.
+    pub(crate) fn course(&self, call: &Call<'_>, caller: u32, node: &Node) -> Option<Course> {
+        let is_follower = node.is_growing() && self.0.lock().by_thread.contains_key(&caller);
+        let path = is_follower.then(|| path_of(call, node))??;
+        let FollowedFile { handle, places, .. } = self.0.lock().by_thread.get(&caller)?.get(&path)?.clone();
+        let is_stale = |error: FsError| error.errno() == libc::ESTALE;
+        let judged = places.clone().or_else(|| Some(handle.as_ref()?.content.first_places()));
+        // In an outage, nothing is known to have changed.
+        let change = match call.change_at(&judged.unwrap_or_default()) {
+            Ok(change) => change,
+            Err(error) if error.errno() == libc::ESTALE => LogChange::Rewritten,
+            Err(_) => LogChange::Harmless,
+        };
+        let can_read_on = |handle: &Arc<Handle>| {
+            let measure = || Ok(handle.content.size(Effort::Bytes(CHEAP_BYTES))?);
+            let is_untouched =
+                change == LogChange::Harmless || change == LogChange::Compacted && places.is_none();
+            is_untouched && !call.retry_if_source_changed(measure).is_err_and(is_stale)
+        };
+        Some(match (handle.filter(can_read_on), places) {
+            (Some(handle), _) => Course::ReadsOn(handle),
+            (None, Some(places)) if change != LogChange::Rewritten => Course::Resumes(places),
+            (None, _) => Course::StartsOver,
+        })
+    }
+
+    /// Notes that the thread `caller` prints a name from this handle now. `places` say where the file begins, if it prints all of it.
+    pub(crate) fn follow(
+        &self,
+        call: &Call<'_>,
+        caller: u32,
+        (number, handle): (u64, Arc<Handle>),
+        places: Option<Vec<PlaceInLog>>,
+    ) {
+        let Some(path) = path_of(call, &handle.node) else { return };
+        let mut names = self.0.lock();
+        let file = FollowedFile { number, handle: Some(handle), places, has_failed_read: false };
+        if let Some(earlier) = names.by_thread.entry(caller).or_default().insert(path.clone(), file) {
+            names.open.remove(&earlier.number);
+        }
+        names.open.insert(number, (caller, path));
+    }
+
+    /// Returns the thread that prints a name from the handle with this number.
+    pub(crate) fn thread_of(&self, number: u64) -> Option<u32> {
+        self.0.lock().open.get(&number).map(|(thread, _)| *thread)
+    }
+
+    /// Notes a failed read of a handle. Returns the thread that prints from it, unless a read has failed before.
+    pub(crate) fn thread_at_first_failure(&self, number: u64) -> Option<u32> {
+        let is_first = !std::mem::replace(&mut self.0.lock().file(number)?.has_failed_read, true);
+        self.thread_of(number).filter(|_| is_first)
+    }
+
+    /// Returns the number of the handle from which the thread `caller` prints an inode.
+    pub(crate) fn handle_of(&self, caller: u32, ino: u64) -> Option<u64> {
+        let names = self.0.lock();
+        let mut files = names.by_thread.get(&caller)?.values();
+        files
+            .find(|file| file.handle.as_ref().is_some_and(|handle| handle.ino == ino))
+            .map(|file| file.number)
+    }
+
+    /// Notes how far a handle is read. `end` is `None` if the program will read on before it looks at the file again.
+    pub(crate) fn note_position(&self, number: u64, handle: &Arc<Handle>, end: Option<u64>) {
+        let places = end.and_then(|end| handle.content.places_at(end));
+        if let Some(file) = self.0.lock().file(number) {
+            file.handle = Some(handle.clone());
+            file.places = places;
+        }
+    }
+
+    pub(in crate::fs) fn released(&self, number: u64) {
+        let mut names = self.0.lock();
+        let handle = names.file(number).and_then(|file| file.handle.take());
+        names.open.remove(&number);
+        // The handle may close files, which must not happen under the lock.
+        drop(names);
+        drop(handle);
+    }
+
+    /// Drops the names of programs that have ended.
+    pub(in crate::fs) fn forget_ended(&self) {
+        self.0.lock().by_thread.retain(|thread, _| Path::new(&format!("/proc/{thread}")).exists());
+    }
+}
+
+impl FollowedNames {
+    fn file(&mut self, number: u64) -> Option<&mut FollowedFile> {
+        let (thread, path) = self.open.get(&number)?;
+        self.by_thread.get_mut(thread)?.get_mut(path)
+    }
+}
+
+/// Returns the growing file `node`, but beginning at these places. Other partitions begin with their first records.
+///
+/// # Errors
+/// If a partition can't be listed.
+pub(crate) fn resumed(call: &Call<'_>, mut node: Node, places: &[PlaceInLog]) -> Result<Node, FsError> {
+    let by_label =
+        HashMap::<_, _>::from_iter(places.iter().map(|place| (place.partition.label.as_str(), place.offset)));
+    let start_in = |key: &PartitionKey| -> Result<Offset, FsError> {
+        let log_start = call.partition(key)?.start()?;
+        Ok(by_label.get(&*key.label).map_or(log_start, |next| log_start.max(*next)))
+    };
+    let starts = call.partitions_in(&node).iter().map(start_in).collect::<Result<Arc<[Offset]>, _>>()?;
+    match (&mut node, starts.first()) {
+        (Node::Of(_, Item::Records(records)), Some(start)) => records.start = *start,
+        (Node::OfAll(_, AllItem::Records(records)), _) => records.starts = starts,
+        _ => {}
+    }
+    Ok(node)
+}
+
+/// Logs what a program misses or repeats when it changes to a file that begins at `starts`.
+pub(crate) fn report_change(
+    call: &Call<'_>,
+    caller: u32,
+    node: &Node,
+    course: &Course,
+    starts: &[PlaceInLog],
+) {
+    let path = path_of(call, node).unwrap_or_default();
+    let Course::Resumes(places) = course else {
+        return tracing::warn!(
+            "{path} has become another file, so `tail -F` (pid {caller}) prints it from its start, and will print records again if it has them; `cat follow` never does"
+        );
+    };
+    for (place, start) in places.iter().zip(starts).filter(|(place, start)| place.offset < start.offset) {
+        let (partition, from, to) = (&place.partition.name, place.offset, start.offset);
+        tracing::warn!(
+            "{path}: the offsets {from}..{to} of {partition} were deleted before `tail -F` (pid {caller}) read them"
+        );
+    }
+}

@@ -1,0 +1,102 @@
+//! Renews the cached records of a live cluster for a program that is about to open a file, without disturbing the others.
+//!
+//! Dropping records gives the files of their partition new inodes, and fails the readers that still need them.
+
+use std::cell::LazyCell;
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::fs::attributes::estimates;
+use crate::fs::call::Call;
+use crate::fs::error::FsError;
+use crate::fs::mounted::Fs;
+use crate::fs::names::node::{Item, Node};
+use crate::fs::names::tails::begins_at_opening;
+use crate::fs::open_files::handles::{Content, Handle};
+use crate::log::partition::{ALL_OFFSETS, Partition};
+use crate::units::{Offset, PartitionId};
+
+/// Drops the records of a file, or of the files in a directory, that were damaged or may be compacted. They stay as they are while any
+/// program has a file of the topic open, or is about to open one.
+pub(super) fn forget_outdated(fs: &Fs, call: &Call<'_>, node: &Node) {
+    let Some(topic) = node.topic().filter(|_| call.source.on_demand().is_some()) else { return };
+    // An `open` ends its reservation after it has added its handle.
+    if fs.names.reservations.has_file_of(topic) || !open_in(fs, topic).is_empty() {
+        return;
+    }
+    match node.partition() {
+        Some(key) => call.view(key).iter().for_each(|view| view.partition.forget_outdated()),
+        None => call.tree().topics.get(&**topic).into_iter().flatten().for_each(|one| one.forget_outdated()),
+    }
+}
+
+/// Makes sure that a new reader of a file can read the records that the cache has lost. The file may get another node by that.
+///
+/// # Errors
+/// If the cluster doesn't answer.
+pub(super) fn settle_lost_records(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<(), FsError> {
+    let Some(topic) = node.topic().filter(|_| call.source.on_demand().is_some()) else { return Ok(()) };
+    let selected = offsets_of(fs, call, node);
+    let Some(history) = selected.first().and_then(|(partition, _)| partition.history()) else {
+        return Ok(());
+    };
+    let wants = Vec::from_iter(selected.iter().map(|(partition, offsets)| (&***partition, offsets.clone())));
+    let used = LazyCell::new(|| first_used_offsets(fs, call, topic));
+    history.settle_lost_runs(&wants, &|info| {
+        used.get(&info.name.partition).copied().unwrap_or(ALL_OFFSETS.end)
+    })?;
+    call.look_again();
+    Ok(())
+}
+
+impl Fs {
+    /// Whether retention has deleted none of the records of a file, so that a new look-up of its name would lose none.
+    pub(crate) fn has_first_records(&self, node: &Node) -> bool {
+        let offsets = offsets_of(self, &self.call(), node);
+        offsets.iter().all(|(partition, own)| partition.log_start().is_ok_and(|start| start <= own.start))
+    }
+}
+
+pub(super) fn is_file_of_partitions(node: &Node) -> bool {
+    matches!(node, Node::Of(..) | Node::OfAll(..)) && !node.is_dir()
+}
+
+fn open_in(fs: &Fs, topic: &Arc<str>) -> Vec<Arc<Handle>> {
+    fs.open_files
+        .handles
+        .all(|handle| is_file_of_partitions(&handle.node) && handle.node.topic() == Some(topic))
+}
+
+/// Returns the first offset that open files still need of each partition. A follower that has come to the end needs none.
+fn first_used_offsets(fs: &Fs, call: &Call<'_>, topic: &Arc<str>) -> HashMap<PartitionId, Offset> {
+    let is_following =
+        |handle: &Handle| handle.node.is_growing() && handle.reader.has_ended.load(Ordering::Relaxed);
+    let mut used = HashMap::new();
+    for handle in open_in(fs, topic).iter().filter(|handle| !is_following(handle)) {
+        for (partition, offsets) in offsets_of(fs, call, &handle.node) {
+            let first = used.entry(partition.name.partition).or_insert(offsets.start);
+            *first = offsets.start.min(*first);
+        }
+    }
+    used
+}
+
+/// Returns the offsets that a file shows of each partition, as far as that is known without reading.
+fn offsets_of(fs: &Fs, call: &Call<'_>, node: &Node) -> Vec<(Arc<Partition>, Range<Offset>)> {
+    let handles = &fs.open_files.handles;
+    let open_tail =
+        begins_at_opening(node).then(|| handles.content_of(|handle| *handle.node == *node)).flatten();
+    if let Some(places) = open_tail.as_ref().map(Content::first_places) {
+        return places.into_iter().map(|place| (place.partition, place.offset..ALL_OFFSETS.end)).collect();
+    }
+    let selections = match node {
+        Node::Of(key, Item::KeyRecords(records)) => vec![(key.clone(), records.start..records.end)],
+        _ => estimates::selections(call, node).unwrap_or_default(),
+    };
+    selections
+        .into_iter()
+        .filter_map(|(key, offsets)| Some((call.view(&key).ok()?.partition.clone(), offsets)))
+        .collect()
+}

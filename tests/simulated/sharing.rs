@@ -1,0 +1,182 @@
+//! Programs that share a mount or a cache don't disturb each other, and a healthy cluster gives them no error.
+
+use std::fs::File;
+use std::io::read_to_string;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use super::{in_transaction, printed_offsets, run_in};
+use crate::common::batches::Plan;
+use crate::common::clock::outlast;
+use crate::common::mounted::{Mounted, delete_cache};
+use crate::common::script::{bash, made_by};
+use crate::common::shown::{ShownRecord, offsets};
+use crate::common::simulated::{SimulatedCluster, record};
+
+/// A new reader sees changes of the log after this time.
+const PROMISED_AGE: Duration = Duration::from_millis(100);
+
+fn keyed(offset: i64, key: &str) -> ShownRecord {
+    record(0, offset, 0).with_key(key)
+}
+
+#[test]
+fn an_expired_tail_of_one_program_is_not_given_to_others() {
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.fill(0, 0..20, 0);
+    let Some(mounted) = Mounted::with(cluster.spec(), "tail_records=3") else { return };
+    let mut others = Vec::new();
+    for end in [40, 60, 80] {
+        for path in ["t/0/tail.jsonl", "t/all/tail.jsonl"] {
+            let mut other = File::open(mounted.path(path)).unwrap();
+            assert_eq!(offsets(read_to_string(&mut other).unwrap()).last(), Some(&(end - 21)));
+            others.push(other);
+        }
+        cluster.fill(0, end - 20..end, 0);
+        cluster.with(|state| state.logs[0].delete_before(end - 10));
+        outlast(PROMISED_AGE);
+        for path in ["t/0/tail.jsonl", "t/all/tail.jsonl"] {
+            assert_eq!(printed_offsets(&mounted, &format!("cat $M/{path}")), Vec::from_iter(end - 3..end));
+        }
+    }
+}
+
+#[test]
+fn a_lost_cache_and_a_compaction_fail_no_new_reader() {
+    const KEYS: i64 = 200;
+    for path in ["0/log", "0/by-offset/0..", "0/tail-999", "0/table", "all/log", "all/table"] {
+        let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+        cluster.with(|state| {
+            // Each batch becomes a run, so the mount can't keep all their files open.
+            state.fetch_max_bytes = 1;
+            (0..2 * KEYS)
+                .for_each(|offset| state.logs[0].append(vec![keyed(offset, &(offset / 2).to_string())]));
+        });
+        let options = format!("cache_dir={}", cache.path().display());
+        let Some(mounted) = Mounted::with(cluster.spec(), &options) else { return };
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl").len() as i64, 2 * KEYS);
+        let _other = File::open(mounted.path("t/0/tail.jsonl")).unwrap();
+        delete_cache(&cache.path().join("clusters"));
+        cluster.with(|state| state.logs[0].compact(|record| record.offset % 2 == 0));
+        // Another format is not rendered yet, so it needs the batches.
+        let (code, output, said) = run_in(&mounted, &format!("cat $M/t/{path}.tsv"));
+        assert_eq!((code, said.as_str()), (0, ""), "{path}: {}", mounted.log());
+        let shown = output.lines().map(|line| line.split('\t').next().unwrap().parse::<i64>().unwrap());
+        // The mount may still have some replaced records.
+        let latest = Vec::from_iter(shown.filter(|offset| offset % 2 == 1));
+        assert_eq!(latest, Vec::from_iter((1..2 * KEYS).step_by(2)), "{path}");
+    }
+}
+
+#[test]
+fn cp_takes_files_whose_names_move_with_the_log() {
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.with(|state| {
+        state.logs[0].append(vec![keyed(0, "k")]);
+        state.round_trip = Duration::from_millis(40);
+    });
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let is_done = AtomicBool::new(false);
+    let paths =
+        ["0/by-time/last-9999d.jsonl", "0/table.jsonl", "0/tail-3.jsonl", "0/by-key/k", "all/table.jsonl"];
+    let results = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for offset in (1..).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                cluster.with(|state| state.logs[0].append(vec![keyed(offset, "k")]));
+                std::thread::sleep(Duration::from_millis(20));
+            }
+        });
+        let results = paths.map(|path| run_in(&mounted, &format!("cp $M/t/{path} copy; test -s copy")));
+        is_done.store(true, Ordering::Relaxed);
+        results
+    });
+    for (path, (code, _, said)) in paths.iter().zip(results) {
+        assert_eq!((code, said.as_str()), (0, ""), "{path}");
+    }
+}
+
+/// Caches a value of `k` and an aborted one. Then the cleaner removes the aborted one and its marker, and the producer commits another key.
+fn clean_an_aborted_value(cluster: &SimulatedCluster, cache_log: impl FnOnce()) {
+    cluster.with(|state| {
+        state.logs[0].append(vec![keyed(0, "k")]);
+        state.logs[0].append_batch(in_transaction(keyed(1, "k")));
+        state.logs[0].open_from = Some(1);
+    });
+    cache_log();
+    cluster.with(|state| {
+        let log = &mut state.logs[0];
+        log.append_batch(Plan::marker(2, 7, false));
+        log.compact(|record| record.offset == 1);
+        log.append_batch(in_transaction(keyed(3, "other")));
+        log.append_batch(Plan::marker(4, 7, true));
+        log.open_from = None;
+    });
+    outlast(PROMISED_AGE);
+}
+
+#[test]
+fn a_table_keeps_the_value_before_a_removed_abort() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let directory = tempfile::tempdir().unwrap();
+    let command = |words: &str| {
+        let (code, output, said) =
+            bash(directory.path(), &format!("topicfs {}", words.replace("SOURCE", &cluster.spec())));
+        assert_eq!(code, 0, "{said}");
+        offsets(output)
+    };
+    clean_an_aborted_value(&cluster, || {
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1]);
+        assert_eq!(command("cat SOURCE t/0/table.jsonl"), [1]);
+    });
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/table.jsonl"), [0, 3]);
+    assert_eq!(command("cat SOURCE t/0/table.jsonl"), [0, 3]);
+}
+
+#[test]
+fn a_cached_record_is_not_committed_by_the_next_marker_when_its_own_is_gone() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    clean_an_aborted_value(&cluster, || {
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1]);
+    });
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [0, 3]);
+}
+
+/// The mount keeps neither the outcomes nor the maps of so many runs, and has to find the same ones again.
+#[test]
+fn a_committed_log_keeps_its_bytes_when_the_cleaner_removes_committed_records() {
+    const TRANSACTIONS: i64 = 100;
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.with(|state| {
+        state.fetch_max_bytes = 1;
+        for offset in (1..=TRANSACTIONS).map(|number| number * 3) {
+            state.logs[0].append_batch(in_transaction(keyed(offset, "k")));
+            state.logs[0].append_batch(Plan::marker(offset + 1, 7, true));
+        }
+    });
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let _other = File::open(mounted.path("t/0@committed/log.jsonl")).unwrap();
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl").len() as i64, TRANSACTIONS);
+    cluster.with(|state| state.logs[0].compact(|record| record.offset < TRANSACTIONS * 3));
+    let again = printed_offsets(&mounted, "dd status=none iflag=direct bs=64k if=$M/t/0@committed/log.jsonl");
+    assert_eq!(again.last(), Some(&(TRANSACTIONS * 3)));
+}
+
+/// A command looks up all matches of a pattern first. The first file fills the pipe, so the cleaner comes before the second one is opened.
+#[test]
+fn cat_reads_a_file_whose_partition_is_cleaned_after_the_look_up() {
+    let directory = made_by(
+        r"mkdir data
+          seq 40000 | sed 's/.*/k&\t&/' | topicfs append --create --input tsv data a
+          seq 40000 | sed 's/.*/k\t&/' | topicfs append --create --input tsv -o segment.bytes=65536 data b",
+    );
+    let script = "topicfs cat data '*/0/by-offset/last-20000...jsonl' | {
+            read -r first
+            topicfs clean -o cleanup.policy=compact -o min.cleanable.dirty.ratio=0 data b >/dev/null
+            tail -n 1
+        }
+        exit ${PIPESTATUS[0]}";
+    let (code, output, said) = bash(directory.path(), script);
+    assert_eq!((code, offsets(output)), (0, vec![39999]), "{said}");
+}
