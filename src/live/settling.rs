@@ -1,8 +1,8 @@
 //! Keeps a new reader from failing at a run that the cache has lost.
 //!
 //! Any process may delete files of the cache. A reader fetches such a run again, and fails if the cleaner or retention has changed its
-//! batches, since bytes must not change. That is right for a file that was open before. A new reader can have a new file, so these runs
-//! are settled before it begins: fetched again if they are few, and otherwise dropped.
+//! batches, since bytes must not change. Only a reader whose file was already open has to fail. So before a new reader begins, its
+//! lost runs are fetched again if they are few, and otherwise dropped.
 
 use std::io;
 use std::ops::Range;

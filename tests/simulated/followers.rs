@@ -135,7 +135,7 @@ fn the_file_in_which_tail_goes_on_is_not_given_to_others() {
     }
 }
 
-/// That program never opens its name again.
+/// The `tail` of uutils never opens its name again.
 #[test]
 fn tail_of_uutils_does_not_fall_silent_when_the_cleaner_overtakes_it() {
     let Some(uutils) = std::env::var_os("TOPICFS_UUTILS").filter(|_| is_root()) else { return };

@@ -61,7 +61,7 @@ pub(in crate::fs) fn is_named_tail(caller: u32) -> bool {
     with_tail_arguments(caller, |_| ()).is_some()
 }
 
-/// Whether the thread `caller` is a `tail` that opens its names again while it follows them. That of uutils never does.
+/// Whether the thread `caller` is a `tail` that opens its names again while it follows them. The `tail` of uutils never does.
 pub(in crate::fs) fn follows_names(caller: u32) -> bool {
     let reopens = |word: &&str| match word.strip_prefix("--") {
         Some(long) => long.starts_with("ret") || long.starts_with('f') && long.contains("=n"),
