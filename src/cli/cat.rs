@@ -180,7 +180,7 @@ impl Cat<'_> {
     /// Looks a name up once more if the cleaner has outdated its file before it was opened. In a mount, the kernel does that.
     fn after_compaction(&mut self, file: &ExistingPath, error: &FsError) -> Option<ExistingPath> {
         let is_first = self.repeated_path.replace(file.path.clone()).as_ref() != Some(&file.path);
-        let is_outdated = matches!(error, FsError::UnknownHandle) && self.fs.has_first_records(&file.node);
+        let is_outdated = error.errno() == libc::ESTALE && self.fs.has_first_records(&file.node);
         let node = (is_first && is_outdated).then(|| self.fs.resolve(&file.path).ok())??;
         Some(ExistingPath { path: file.path.clone(), node })
     }

@@ -77,16 +77,14 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let (mut followed, mut hint) = (Vec::new(), None);
     let titled = found.len() > 1 && has_titles;
     for (index, found) in found.iter().enumerate() {
-        let last_of = |file: &ExistingPath| last_records(&fs, found, file, lines);
-        let Some((file, last)) = part_to_print(&fs, found, print, &mut code, last_of) else { continue };
+        let Some((file, opened)) = open_last_lines(&fs, found, print, &mut code, lines) else { continue };
         if titled {
             writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
-        let opened = last.and_then(|node| Ok((open_at_lines(&fs, &node, lines)?, node)));
         let (shown, mut opened) = match opened {
-            Ok(((content, end), node)) => (
+            Ok(LastLines { node, content, start }) => (
                 ExistingPath { path: file.path.clone(), node },
-                OpenFile { out: look.output(&fs.options), file, content, end },
+                OpenFile { out: look.output(&fs.options), file, content, end: start },
             ),
             Err(error) => {
                 code = report_invalid_path(&fs, &file.path, &error);
@@ -125,6 +123,40 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
         code = ExitCode::FAILURE;
     }
     Ok(code)
+}
+
+/// An open file that has the requested lines from the position `start` on.
+struct LastLines {
+    node: Node,
+    content: Content,
+    start: u64,
+}
+
+/// Returns the file that a path stands for, and opens it. `None` if an error was reported.
+///
+/// If retention or the cleaner comes between the look-up and the opening, the last lines are searched again. In a mount, the kernel does that.
+fn open_last_lines(
+    fs: &Fs,
+    found: &ExistingPath,
+    print: &PrintArgs,
+    code: &mut ExitCode,
+    lines: Lines,
+) -> Option<(ExistingPath, Result<LastLines, FsError>)> {
+    let mut open = |found: &ExistingPath| {
+        let (file, last) =
+            part_to_print(fs, found, print, code, |file| last_records(fs, found, file, lines))?;
+        let opened = last.and_then(|node| {
+            open_at_lines(fs, &node, lines).map(|(content, start)| LastLines { node, content, start })
+        });
+        Some((file, opened))
+    };
+    let first = open(found)?;
+    let is_stale = first.1.as_ref().is_err_and(|error| error.errno() == libc::ESTALE);
+    // `-n +N` asks for the first records too, so their loss is an error.
+    match (is_stale && matches!(lines, Lines::Last(_))).then(|| fs.resolve(&found.path).ok()).flatten() {
+        Some(node) => open(&ExistingPath { path: found.path.clone(), node }),
+        None => Some(first),
+    }
 }
 
 /// A file that is printed up to the position `end`.

@@ -1,11 +1,12 @@
 //! Closes unused files and forgets deleted partitions, so that deleted segments keep neither disk space nor memory.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::catalog::Tree;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
+use crate::storage::files::sys::return_free_memory;
 
 /// How long a file may be unused before it is closed.
 const IDLE: Duration = Duration::from_secs(2);
@@ -13,6 +14,8 @@ const IDLE: Duration = Duration::from_secs(2);
 const IDLE_COORDINATORS: Duration = Duration::from_secs(600);
 /// The longest time between two looks for old records in the cache.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(600);
+/// Each thread's heap keeps its largest size, unless the allocator is told to return free pages.
+const TRIM_INTERVAL: Duration = Duration::from_secs(20);
 
 impl Fs {
     /// Starts a thread that closes unused files and forgets deleted partitions. It ends with the file system.
@@ -20,7 +23,7 @@ impl Fs {
         let fs = Arc::downgrade(self);
         let work = move || {
             let (mut known, mut gone) = (Arc::default(), Vec::new());
-            let mut expired = SystemTime::now();
+            let (mut expired, mut trimmed) = (SystemTime::now(), Instant::now());
             while let Some(fs) = fs.upgrade() {
                 if !expired.elapsed().is_ok_and(|time| time < EXPIRY_INTERVAL.min(fs.options.cache_age / 4)) {
                     fs.options.expire_cache();
@@ -30,9 +33,10 @@ impl Fs {
                 fs.contents.close_idle(IDLE);
                 fs.open_files.handles.expire_readers(IDLE);
                 fs.open_files.name_followers.forget_ended();
+                fs.names.copiers.forget_ended();
                 fs.views.shared.give_up_idle();
                 fs.coordinators.expire(IDLE_COORDINATORS);
-                fs.names.forgetting.forget_oldest();
+                fs.names.forgetting.forget_oldest(&fs.names.inodes, Instant::now());
                 fs.names.deferred.drop_forgotten_directories(&fs.names.inodes);
                 let tree = fs.source.tree();
                 if !Arc::ptr_eq(&tree, &known) {
@@ -42,6 +46,10 @@ impl Fs {
                 gone.extend(fs.source.take_gone());
                 fs.views.shared.forget_segments(&mut gone);
                 drop(fs);
+                if trimmed.elapsed() >= TRIM_INTERVAL {
+                    return_free_memory();
+                    trimmed = Instant::now();
+                }
                 std::thread::sleep(IDLE);
             }
         };

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
-use crate::fs::attributes::caching::NAME_TTL;
+use crate::fs::attributes::caching::{NAME_TTL, Validity};
 use crate::fs::attributes::callers::SizeNeed;
 use crate::fs::attributes::{Attributes, Owner, exact, stat};
 use crate::fs::call::Call;
@@ -69,16 +69,29 @@ impl Fs {
         let answer = |node: Node| {
             let _running = caller.map(|caller| reservations.begin_request(caller, &node));
             let ino = self.names.look_up(parent, directory, name, &node);
-            stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES)).inspect_err(|_| {
-                self.names.inodes.forget(ino, 1);
-                caller.inspect(|caller| reservations.end(*caller, &node));
-            })
+            let found =
+                stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES)).inspect_err(|_| {
+                    self.names.inodes.forget(ino, 1);
+                    caller.inspect(|caller| reservations.end(*caller, &node));
+                })?;
+            // The kernel has to ask again, since the answer to a look-up can't show another number.
+            let is_renewed = self.note_found(question, &node);
+            Ok(if is_renewed { Attributes { lasting: Validity::Changing, ..found } } else { found })
         };
         let mut attributes = call
             .retry_if_source_changed(|| answer(self.node_for(&call, question)?))
             .or_else(|error| answer(unreadable::stand_in(&call, directory, name, error)?))?;
         exact::take_size_of_open_text(self, &mut attributes);
         Ok((self.open_files.reported_sizes.answer_unseen(attributes), self.name_ttl(parent, name)))
+    }
+
+    /// Notes the result of a look-up. Returns whether the program that asks sees the inode number of an earlier file.
+    fn note_found(&self, Question { caller, parent, name, .. }: Question<'_>, node: &Node) -> bool {
+        let Names { copiers, inodes, .. } = &self.names;
+        caller.filter(|_| renewal::is_file_of_partitions(node)).is_some_and(|caller| {
+            copiers.note(caller, (parent, name), node, inodes.number(node));
+            copiers.number_of(caller, node).is_some()
+        })
     }
 
     /// Returns the node that a name stands for in the program that asks.
@@ -187,13 +200,22 @@ impl Fs {
         let directory = &*self.names.inodes.get(lookup.parent)?;
         let question =
             Question { caller: Some(caller), parent: lookup.parent, directory, name: &lookup.name };
+        // As in any look-up, a file whose attributes can't be read gets a stand-in. Otherwise each `stat` would fail with `ESTALE`.
+        let readable_node = || {
+            let node = self.node_for(&call, question)?;
+            if renewal::is_file_of_partitions(&node) {
+                stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES))?;
+            }
+            Ok(node)
+        };
         let node = call
-            .retry_if_source_changed(|| self.node_for(&call, question))
+            .retry_if_source_changed(readable_node)
             .or_else(|error| unreadable::stand_in(&call, directory, &lookup.name, error))?;
         // A new topic may have taken the name of a file in the root.
         if node.is_dir() != lookup.is_dir {
             return Err(FsError::UnknownHandle);
         }
+        self.note_found(question, &node);
         self.names.deferred.finish(&self.names.inodes, ino, node);
         Ok(())
     }

@@ -426,6 +426,9 @@ impl Fs {
                 Some(attributes.size),
             );
         }
+        if let Some(ino) = self.names.copiers.number_of(caller, &node) {
+            return Ok(Attributes { ino, lasting: Validity::Changing, ..attributes });
+        }
         let usual_number = || self.names.shown_number(followed.first().copied().unwrap_or(ino));
         Ok(Attributes { ino: self.number_of_log_end(caller, ino).unwrap_or_else(usual_number), ..attributes })
     }

@@ -168,6 +168,11 @@ impl Answers {
         self.times.push_front((time, found));
     }
 
+    /// Drops the largest timestamp if the log has grown since.
+    pub(super) fn forget_largest_before(&mut self, end: Offset) {
+        self.largest.take_if(|known| known.end < end);
+    }
+
     /// Notes a last stable offset. A broker never answers with less than the log start. Earlier records may be in the cache,
     /// and their transaction may still be open.
     pub(super) fn add_stable(&mut self, answer: Offset, start: Offset, age: Age) {
@@ -206,17 +211,19 @@ impl Answers {
         let is_recent = |known: &TimeFound| known.age.answered.elapsed() < TIME_ANSWER_AGE;
         let is_current =
             |known: &TimeFound| known.age.meets(need) || (known.end == bounds.end && is_recent(known));
-        let largest = self.largest.filter(is_current).map(|known| known.found);
+        // "No record" must hold up to the known end, however fresh it is. A file may reach that far.
+        let covers_log = |known: &TimeFound| {
+            is_current(known) && (known.end == bounds.end || known.age.requested >= need.since)
+        };
+        let largest = self.largest.filter(covers_log).and_then(|known| known.found);
         match question {
             Question::Bounds => age.meets(need).then(|| end(bounds.end)),
             Question::Stable => {
                 let known = self.stable.filter(|(stable, age)| *stable == bounds.end || age.meets(need));
                 known.map(|(stable, _)| end(stable))
             }
-            Question::Largest => largest,
-            Question::Time(time) if largest.flatten().is_some_and(|(_, largest)| largest < time) => {
-                Some(None)
-            }
+            Question::Largest => self.largest.filter(is_current).map(|known| known.found),
+            Question::Time(time) if largest.is_some_and(|(_, largest)| largest < time) => Some(None),
             // The answer about an earlier time holds until the time of its record.
             Question::Time(time) => self.times.iter().find_map(|(asked, known)| {
                 let holds = match known.found {
@@ -224,7 +231,7 @@ impl Answers {
                         let exists = known.age.meets(need) || (bounds.start <= offset && is_recent(known));
                         exists && (time <= found || time == *asked)
                     }
-                    None => is_current(known),
+                    None => covers_log(known),
                 };
                 (*asked <= time && holds).then_some(known.found)
             }),

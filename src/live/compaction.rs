@@ -51,9 +51,9 @@ impl Sighting {
 }
 
 impl Compaction {
-    /// Notes a missing offset, and the end that the log had then.
+    /// Notes a missing offset, and the end that the log had then. The gaps of earlier replicas still count, since their runs may be cached.
     pub(super) fn note(&mut self, new: Sighting, log_end: Offset) {
-        let old = self.sighting.filter(|old| old.replica == new.replica).unwrap_or(new);
+        let old = self.sighting.unwrap_or(new);
         let both = Sighting {
             last_missing: old.last_missing.max(new.last_missing),
             time: old.time.max(new.time),

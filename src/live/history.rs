@@ -21,7 +21,7 @@ use crate::live::runs::Replica;
 use crate::live::shared::Shared;
 use crate::live::validation::{Claim, Evidence};
 use crate::log::LogError;
-use crate::log::source::on_demand::{KnownCompaction, LogHistory, SeenBatch};
+use crate::log::source::on_demand::{KnownCompaction, LogHistory, Recheck, SeenBatch};
 use crate::log::source::{PartitionInfo, SegmentId};
 use crate::net::retry::Pauses;
 use crate::units::{Offset, Timestamp};
@@ -87,8 +87,10 @@ impl LogHistory for Arc<Shared> {
     fn removed_among(
         &self,
         logs: &[(&PartitionInfo, &RoaringTreemap)],
+        recheck: Recheck,
     ) -> Result<Vec<RoaringTreemap>, LogError> {
-        self.find_removed(logs).map_err(|failure| failure.into_error(&self.path, "check for deleted keys"))
+        self.find_removed(logs, recheck)
+            .map_err(|failure| failure.into_error(&self.path, "check for deleted keys"))
     }
 
     fn settle_lost_runs(

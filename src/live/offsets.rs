@@ -150,22 +150,30 @@ impl Shared {
 
     /// Checks a broker's answer that no record is as new as a time. The outer `None` means that only the records can tell.
     ///
-    /// A broker searches only its first segment with such a timestamp. After `DeleteRecords`, that may have only deleted records.
+    /// A broker searches only its first segment with such a timestamp. That may be the timestamp of a record below the log start, or of
+    /// a batch that the cleaner has emptied.
     pub(super) fn confirm_no_record(
         self: &Arc<Self>,
         partition: &Arc<ClusterPartition>,
         question: Question,
     ) -> Result<Option<TimeAnswer>, ClientError> {
         let Question::Time(time) = question else { return Ok(Some(None)) };
-        if !may_hide_times(&partition.state.lock()) {
+        let mut state = partition.state.lock();
+        if !may_hide_times(&state) {
             return Ok(Some(None));
         }
+        let end = state.offsets().end;
+        state.answers.forget_largest_before(end);
+        drop(state);
         let is_contradicted = match self.ask(partition, Question::Largest, Patience::Full) {
             Ok(Some((_, largest))) => largest >= time,
             // Brokers tell no largest timestamp before Kafka 3.0, or while its record is not replicated.
-            // The broker may have deleted that segment between the two answers.
+            // Then any sign of a deletion or a compaction has to do.
             _ => match self.ask(partition, FIRST_RECORD, Patience::Full) {
-                Ok(Some((offset, first))) => first >= time || offset < partition.state.lock().offsets().start,
+                Ok(Some((offset, first))) => {
+                    let state = partition.state.lock();
+                    first >= time || offset != state.offsets().start || state.compaction.sighting.is_some()
+                }
                 Ok(None) | Err(_) => true,
             },
         };
@@ -191,12 +199,15 @@ impl Shared {
                 return Ok(answer);
             }
             state.answers.refusal(question, need).map_or(Ok(()), |refusal| Err(refusal.clone()))?;
-            self.outages.check_worth_waiting(partition, &state)?;
             let left = timeout.saturating_sub(began.elapsed());
             if !state.questions.open.contains(&question) && !left.is_zero() {
+                // A caller that fails at once asks too, so that the next one knows when the broker is back.
+                let verdict = self.outages.check_worth_waiting(partition, &state);
                 MutexGuard::unlocked(&mut state, || self.ask_around(partition, question, need, walk));
+                verdict?;
                 continue;
             }
+            self.outages.check_worth_waiting(partition, &state)?;
             state.questions.keep_for(left);
             let is_down =
                 state.questions.failure.is_some() || self.cluster.broker_of(&partition.info.name).is_none();
@@ -363,7 +374,7 @@ impl Shared {
         let mut asked: Vec<Asked> = partitions.into_iter().filter_map(prepare).collect();
         let request = self.need_now();
         if self.send_questions(broker, &mut asked) {
-            self.outages.forget_silence(broker);
+            self.outages.note_answer(broker);
         }
         self.validate(broker, &mut asked);
         let age = Age::new(request, asked.len());
@@ -400,6 +411,9 @@ fn take_answers(asked: &Asked, age: Age) -> bool {
             return false;
         }
     };
+    if state.questions.failure.is_some() {
+        state.gave_up = None;
+    }
     state.questions.close(&asked.questions);
     asked.partition.changed.notify_all();
     let (Some(start), Some(end)) = (asked.offset(At::Start), asked.offset(At::End)) else {
@@ -432,9 +446,9 @@ fn take_answers(asked: &Asked, age: Age) -> bool {
     true
 }
 
-/// Whether the log may have deleted records before others.
+/// Whether the log may have records that a search by time misses, see [`Shared::confirm_no_record`].
 fn may_hide_times(state: &State) -> bool {
-    state.bounds.as_ref().is_none_or(|bounds| Offset(0) < bounds.start && bounds.start < bounds.end)
+    state.bounds.as_ref().is_none_or(|bounds| bounds.start < bounds.end)
 }
 
 /// Whether the largest timestamp will be needed too: each look-up in a mount returns it as the time of a file.

@@ -1,7 +1,7 @@
 //! Decides how long a reader waits for a broker that doesn't answer.
 //!
 //! A read has one time limit, however many partitions it touches. After a reader has waited that long for a broker, others
-//! fail at once for a moment.
+//! fail at once for a moment, or until it is back.
 
 use std::collections::HashMap;
 use std::io;
@@ -25,7 +25,14 @@ pub(super) struct Outages {
     /// Since when each broker has left requests for offsets unanswered, and when it got the last one.
     silent: Mutex<HashMap<BrokerId, (Instant, Instant)>>,
     /// When a reader has last given a broker up. `None` stands for partitions without a leader.
-    gave_up: Mutex<HashMap<Option<BrokerId>, (Instant, Failure)>>,
+    gave_up: Mutex<HashMap<Option<BrokerId>, GivenUp>>,
+}
+
+#[derive(Debug)]
+struct GivenUp {
+    noted: (Instant, Failure),
+    /// Whether requests for offsets had no answer either. Otherwise the next such answer says nothing about the records.
+    was_silent: bool,
 }
 
 impl Outages {
@@ -39,7 +46,12 @@ impl Outages {
         self.silent.lock().insert(broker, (since, now));
     }
 
-    /// Notes that a broker has answered, or that it is no longer asked.
+    pub(super) fn note_answer(&self, broker: BrokerId) {
+        self.forget_silence(broker);
+        self.gave_up.lock().retain(|given_up, how| *given_up != Some(broker) || !how.was_silent);
+    }
+
+    /// Notes that a broker is no longer asked.
     pub(super) fn forget_silence(&self, broker: BrokerId) {
         self.silent.lock().remove(&broker);
     }
@@ -59,7 +71,7 @@ impl Outages {
     ) -> Result<(), Failure> {
         partition.term_in(&self.cluster.last_metadata()).ok_or_else(Failure::gone)?;
         let broker = self.cluster.broker_of(&partition.info.name);
-        let of_broker = self.gave_up.lock().get(&broker).cloned();
+        let of_broker = self.gave_up.lock().get(&broker).map(|how| how.noted.clone());
         let recent =
             state.gave_up.clone().into_iter().chain(of_broker).find(|(at, _)| at.elapsed() < GIVEN_UP_FOR);
         recent.map_or(Ok(()), |(_, failure)| Err(failure))
@@ -71,7 +83,9 @@ impl Outages {
         if failure.is_of_partition {
             state.gave_up = Some(noted);
         } else {
-            self.gave_up.lock().insert(self.cluster.broker_of(&partition.info.name), noted);
+            let broker = self.cluster.broker_of(&partition.info.name);
+            let was_silent = broker.is_some_and(|broker| self.silent_since(broker).is_some());
+            self.gave_up.lock().insert(broker, GivenUp { noted, was_silent });
         }
     }
 

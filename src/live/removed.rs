@@ -23,6 +23,7 @@ use crate::live::queues::Work;
 use crate::live::shared::Shared;
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::PartitionInfo;
+use crate::log::source::on_demand::Recheck;
 use crate::threads::allowance;
 use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
@@ -48,9 +49,11 @@ impl Shared {
     pub(super) fn find_removed(
         self: &Arc<Self>,
         logs: &[(&PartitionInfo, &RoaringTreemap)],
+        recheck: Recheck,
     ) -> Result<Vec<RoaringTreemap>, Failure> {
-        let mut all =
-            Vec::from_iter(logs.iter().map(|(info, offsets)| self.doubts(self.partition(info), offsets)));
+        let mut all = Vec::from_iter(
+            logs.iter().map(|(info, offsets)| self.doubts(self.partition(info), offsets, recheck)),
+        );
         let count_open = |all: &[Doubts]| all.iter().map(|one| one.open.len()).sum::<u64>();
         let total = count_open(&all);
         // A mount shows no steps.
@@ -63,14 +66,24 @@ impl Shared {
         Ok(all.into_iter().map(|one| one.removed).collect())
     }
 
-    fn doubts(&self, partition: Arc<ClusterPartition>, offsets: &RoaringTreemap) -> Doubts {
+    fn doubts(&self, partition: Arc<ClusterPartition>, offsets: &RoaringTreemap, recheck: Recheck) -> Doubts {
         let sighting = partition.state.lock().compaction.sighting;
-        let doubted = sighting.and_then(|sighting| self.in_doubted_runs(&partition, sighting, offsets));
+        let doubted = match recheck {
+            Recheck::InDoubt => {
+                sighting.and_then(|sighting| self.in_doubted_runs(&partition, sighting, offsets))
+            }
+            Recheck::All => Some(offsets.clone()),
+        };
         let state = partition.state.lock();
         let known = &state.compaction.rechecked;
-        let mut open = doubted.unwrap_or_default() - &known.present;
+        let mut open = doubted.unwrap_or_default();
+        let not_seen = &open - &known.present;
         let is_known = |offset: Offset| known.offsets.count_outside(offset..offset.next()) == 0;
-        let removed = RoaringTreemap::from_iter(open.iter().filter(|number| is_known(offset_of(*number))));
+        let removed =
+            RoaringTreemap::from_iter(not_seen.iter().filter(|number| is_known(offset_of(*number))));
+        if recheck == Recheck::InDoubt {
+            open = not_seen;
+        }
         open -= &removed;
         drop(state);
         Doubts { partition, sighting, open, removed }
@@ -158,6 +171,10 @@ impl Shared {
         let compaction = &mut state.compaction;
         compaction.log_end = compaction.log_end.max(fetched.high_watermark);
         if compaction.sighting == doubts.sighting {
+            compaction
+                .rechecked
+                .present
+                .remove_range(number_of(checked.offsets.start)..number_of(checked.offsets.end));
             compaction.rechecked.offsets.insert(checked.offsets);
             compaction.rechecked.present |= present;
         }

@@ -16,7 +16,7 @@ use crate::client::BrokerId;
 use crate::format::batch::Header;
 use crate::live::check::{Checked, LastBatch, entries, fingerprint};
 use crate::log::source::on_demand::Lasting;
-use crate::storage::cache::{DiskCache, Entry};
+use crate::storage::cache::{DiskCache, Entry, Holding};
 use crate::threads::allowance;
 use crate::units::{LeaderEpoch, Offset, Position};
 
@@ -196,9 +196,9 @@ impl Run {
     }
 
     /// Like [`Self::is_local`], and keeps the run's file open for a while.
-    pub(super) fn hold(&self, cache: &DiskCache) -> bool {
+    pub(super) fn hold(&self, cache: &DiskCache, holding: Holding) -> bool {
         match self.stored() {
-            Stored::Cached(entry, _) => cache.open(&entry).is_some(),
+            Stored::Cached(entry, _) => cache.hold(&entry, holding),
             Stored::InMemory(_) | Stored::Nowhere => self.is_local(),
         }
     }

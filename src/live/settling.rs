@@ -15,18 +15,21 @@ use crate::live::partition::ClusterPartition;
 use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::log::source::PartitionInfo;
+use crate::storage::cache::Holding;
 use crate::threads::allowance::Allowance;
 use crate::units::Offset;
 
 /// The most that is fetched again for one file. Its reader may want only the first lines.
 const MAX_FETCHED_BYTES: u64 = 16 << 20;
-/// The files of so many runs are opened at once, so that they stay readable if another process deletes them.
-const HELD_RUNS: usize = 64;
+/// The first runs of a file are held, so that they stay readable if another process deletes them. They may have this many bytes.
+const HELD_BYTES: u64 = 64 << 20;
+/// Each run counts as at least this many bytes, since it takes a descriptor.
+const MIN_HELD_BYTES: u64 = 64 << 10;
 
 /// The work that one new file may still cause.
 struct Budget {
     bytes: u64,
-    held_runs: usize,
+    held_bytes: u64,
 }
 
 impl Shared {
@@ -38,7 +41,7 @@ impl Shared {
     ) -> Result<(), Failure> {
         // Like other prefetching, this doesn't count towards `download_limit`.
         let _allowance = Allowance::UNLIMITED.enter();
-        let mut budget = Budget { bytes: MAX_FETCHED_BYTES, held_runs: HELD_RUNS };
+        let mut budget = Budget { bytes: MAX_FETCHED_BYTES, held_bytes: HELD_BYTES };
         for (info, offsets) in wants {
             let partition = self.partition(info);
             let mut lost = self.lost_in(&partition, offsets, &mut budget);
@@ -67,8 +70,9 @@ impl Shared {
         let mut runs = Vec::from_iter(state.runs.overlapping(offsets).cloned());
         drop(state);
         runs.retain(|run| {
-            let is_local = if budget.held_runs > 0 { run.hold(&self.cache) } else { run.is_local() };
-            budget.held_runs = budget.held_runs.saturating_sub(1);
+            let is_local =
+                run.hold(&self.cache, if budget.held_bytes > 0 { Holding::Any } else { Holding::IfOpen });
+            budget.held_bytes = budget.held_bytes.saturating_sub(run.extent().len.max(MIN_HELD_BYTES));
             !is_local
         });
         if !runs.is_empty() && !partition.topic.may_compact(&self.cluster) {

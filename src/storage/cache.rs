@@ -33,7 +33,7 @@ use crate::client::{share_buffer, take_buffer};
 use crate::format::crc32c::Crc32c;
 use crate::storage::cache::contents::{FETCHED, Label};
 use crate::storage::cache::eviction::{Content, EXTENSION, WITH_HOLES};
-use crate::storage::cache::place::{BLOCK_BYTES, Place, Places, WRITE_BYTES, write_at};
+use crate::storage::cache::place::{BLOCK_BYTES, HeldPlaces, Place, Places, WRITE_BYTES, write_at};
 use crate::storage::cache::room::{Room, create_temporary, nameless_in};
 
 /// Leaves room for connections and other files within the usual limit of 1024 descriptors.
@@ -69,6 +69,7 @@ pub(crate) struct DiskCache {
     /// The limit for the temporary file while the cache is off, once it is needed. `None` if it wouldn't be on a disk.
     spool_limit: OnceLock<Option<u64>>,
     open: Mutex<Places>,
+    held: Mutex<HeldPlaces>,
     nameless: Mutex<Places>,
     /// The temporary file, and its first unused position.
     spool: Mutex<Option<(Arc<File>, u64)>>,
@@ -79,6 +80,14 @@ pub(crate) struct DiskCache {
 pub(crate) struct Entry {
     path: Option<PathBuf>,
     place: Mutex<Weak<Place>>,
+}
+
+/// Says which entries [`DiskCache::hold`] keeps readable.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Holding {
+    Any,
+    /// Only one whose file is open. It may have been deleted, and would be lost when other files take its turn.
+    IfOpen,
 }
 
 impl DiskCache {
@@ -371,8 +380,19 @@ impl DiskCache {
         })
     }
 
+    /// Keeps an entry readable for some seconds, even if another process deletes its file. Returns false if it is gone.
+    pub(crate) fn hold(&self, entry: &Entry, holding: Holding) -> bool {
+        let place = match holding {
+            Holding::Any => self.open(entry),
+            Holding::IfOpen => entry.place.lock().upgrade(),
+        };
+        place.iter().filter(|_| entry.has_name()).for_each(|place| self.held.lock().add(place));
+        place.is_some() || entry.exists()
+    }
+
     /// Closes the files of named entries if none was opened for this long, so that deleted ones free their disk space.
     pub(crate) fn close_after(&self, idle: Duration) {
+        self.held.lock().release_after(idle * 2);
         let mut open = self.open.lock();
         if open.last_added.is_some_and(|added| added.elapsed() >= idle) {
             *open = Places::default();

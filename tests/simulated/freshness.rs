@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{in_transaction, open, printed_offsets, run_in};
+use super::{PROMISED_AGE, in_transaction, open, printed_offsets, run_in};
 use crate::common::batches::Plan;
 use crate::common::clock::outlast;
 use crate::common::mounted::Mounted;
@@ -11,7 +11,6 @@ use crate::common::script::sh;
 use crate::common::shown::{offsets, read_offsets};
 use crate::common::simulated::{Log, SimulatedCluster, record};
 
-const PROMISED_AGE: Duration = Duration::from_millis(100);
 /// A mount would otherwise trust an end for ten times as long.
 const ROUND_TRIP: Duration = Duration::from_millis(80);
 /// Outlasts the second for which listings trust an end.
@@ -185,4 +184,70 @@ fn the_last_records_of_a_topic_include_a_partition_that_grows_meanwhile() {
     let cache = tempfile::tempdir().unwrap();
     let last = read_offsets(&open(&cluster, cache.path()), "t/all/tail-2.jsonl");
     assert!(last == [18, 19] || last == [28, 29], "{last:?}");
+}
+
+/// `tail` gets an inode of its own for a log, and so takes another way through the look-up.
+#[test]
+fn tail_names_the_outage_as_its_cause() {
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.fill(0, 0..5, 0);
+    let Some(mounted) = Mounted::with(cluster.spec(), "cluster_timeout=1s") else { return };
+    assert_eq!(run_in(&mounted, "test -e $M/t/0/log").0, 0);
+    cluster.with(|state| state.is_silent = true);
+    outlast(LISTED_AGE);
+    for _ in 0..2 {
+        let (code, _, said) = run_in(&mounted, "tail -n 1 $M/t/0@committed/log");
+        assert!(code == 1 && said.contains("timed out"), "{said}");
+    }
+}
+
+#[test]
+fn a_period_has_the_records_that_the_brokers_search_misses() {
+    let removals: [fn(&mut Log); 2] =
+        [|log| log.delete_before(5), |log| log.compact(|record| record.offset < 5)];
+    for remove in removals {
+        let cluster = SimulatedCluster::start(2, 0);
+        cluster.fill(0, 0..10, 0);
+        cluster.with(|state| {
+            remove(&mut state.logs[0]);
+            state.logs[0].emptied_until = Some(record(0, 4, 0).timestamp);
+        });
+        let from = record(0, 3, 0).timestamp;
+        for partition in ["0", "all"] {
+            let cache = tempfile::tempdir().unwrap();
+            let path = format!("t/{partition}/by-time/{from}...jsonl");
+            assert_eq!(read_offsets(&open(&cluster, cache.path()), &path), [5, 6, 7, 8, 9], "{path}");
+        }
+    }
+}
+
+#[test]
+fn readers_stop_failing_at_once_when_the_broker_answers_again() {
+    let cluster = SimulatedCluster::start(2, 0);
+    cluster.fill(0, 0..5, 0);
+    let Some(mounted) = Mounted::with(cluster.spec(), "cluster_timeout=1s") else { return };
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl").len(), 5);
+    cluster.with(|state| state.round_trip = Duration::from_secs(5));
+    outlast(LISTED_AGE);
+    assert_eq!(run_in(&mounted, "cat $M/t/0/tail-1").0, 1);
+    cluster.with(|state| state.round_trip = Duration::ZERO);
+    // Only the broker's answer ends the failures, and a reader that fails asks for one.
+    let (_, failures, _) = run_in(&mounted, "until cat $M/t/0/tail-1 >/dev/null; do echo; sleep 0.1; done");
+    assert!(failures.len() < 15, "{} readers have failed", failures.len());
+}
+
+/// The mount still has a fresh answer that says that no record is so new.
+#[test]
+fn an_empty_period_gets_the_next_record() {
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.fill(0, 0..1, 0);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    cluster.with(|state| state.round_trip = ROUND_TRIP);
+    for (partition, next) in ["0", "all", "0@committed"].into_iter().zip(1..) {
+        let reader = format!("cat $M/t/{partition}/by-time/{}...jsonl", record(0, next, 0).timestamp);
+        assert_eq!(printed_offsets(&mounted, &reader), [0; 0], "{reader}");
+        cluster.fill(0, next..next + 1, 0);
+        outlast(PROMISED_AGE);
+        assert_eq!(printed_offsets(&mounted, &reader), [next], "{reader}");
+    }
 }

@@ -18,6 +18,7 @@ mod sharing;
 mod tombstones;
 
 use std::path::Path;
+use std::time::Duration;
 
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
@@ -29,6 +30,9 @@ use crate::common::script::bash;
 use crate::common::shown;
 use crate::common::shown::{ShownRecord, text};
 use crate::common::simulated::SimulatedCluster;
+
+/// A new reader sees changes of the log after this time.
+const PROMISED_AGE: Duration = Duration::from_millis(100);
 
 fn open(cluster: &SimulatedCluster, cache: &Path) -> Fs {
     shown::open(&cluster.spec(), Options { cache_dir: Some(cache.to_owned()), ..Options::default() })

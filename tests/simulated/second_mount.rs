@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use kafka_protocol::records::Compression;
-
 use super::{open, text};
 use crate::common::batches::Plan;
 use crate::common::exposition::Metrics;
@@ -33,8 +31,7 @@ fn saved(cache: &Path) -> BTreeMap<String, u64> {
 /// Appends a transaction with one record. Returns the record's line.
 fn append_transaction(cluster: &SimulatedCluster, offset: i64, commits: bool) -> String {
     let record = record(0, offset, 10);
-    let plan =
-        Plan { producer: 7, is_transactional: true, ..Plan::of(vec![record.clone()], Compression::None) };
+    let plan = super::in_transaction(record.clone());
     cluster.with(|state| {
         state.logs[0].append_batch(plan);
         state.logs[0].append_batch(Plan::marker(offset + 1, 7, commits));

@@ -5,16 +5,16 @@ use std::io::read_to_string;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{in_transaction, printed_offsets, run_in};
-use crate::common::batches::Plan;
+use kafka_protocol::records::Compression;
+
+use super::{PROMISED_AGE, in_transaction, printed_offsets, run_in};
+use crate::common::batches::{Plan, encode};
 use crate::common::clock::outlast;
+use crate::common::growing::Growing;
 use crate::common::mounted::{Mounted, delete_cache};
 use crate::common::script::{bash, made_by};
 use crate::common::shown::{ShownRecord, offsets};
-use crate::common::simulated::{SimulatedCluster, record};
-
-/// A new reader sees changes of the log after this time.
-const PROMISED_AGE: Duration = Duration::from_millis(100);
+use crate::common::simulated::{Log, SimulatedCluster, record};
 
 fn keyed(offset: i64, key: &str) -> ShownRecord {
     record(0, offset, 0).with_key(key)
@@ -52,7 +52,7 @@ fn a_lost_cache_and_a_compaction_fail_no_new_reader() {
             (0..2 * KEYS)
                 .for_each(|offset| state.logs[0].append(vec![keyed(offset, &(offset / 2).to_string())]));
         });
-        let options = format!("cache_dir={}", cache.path().display());
+        let options = format!("cache_dir={},tail_records=3", cache.path().display());
         let Some(mounted) = Mounted::with(cluster.spec(), &options) else { return };
         assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl").len() as i64, 2 * KEYS);
         let _other = File::open(mounted.path("t/0/tail.jsonl")).unwrap();
@@ -93,6 +93,40 @@ fn cp_takes_files_whose_names_move_with_the_log() {
     for (path, (code, _, said)) in paths.iter().zip(results) {
         assert_eq!((code, said.as_str()), (0, ""), "{path}");
     }
+}
+
+#[test]
+fn cp_takes_a_log_whose_start_moves_between_its_stat_and_its_open() {
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.fill(0, 0..10, 0);
+    // An answer then lasts for a second.
+    cluster.with(|state| state.round_trip = Duration::from_millis(160));
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    for (path, start) in [("0/log.jsonl", 3), ("all/log.jsonl", 6)] {
+        printed_offsets(&mounted, &format!("cat $M/t/{path}"));
+        cluster.with(|state| state.logs[0].delete_before(start));
+        outlast(PROMISED_AGE);
+        assert_eq!(
+            printed_offsets(&mounted, &format!("cp $M/t/{path} copy; cat copy")),
+            Vec::from_iter(start..10)
+        );
+    }
+}
+
+/// The mount closes the files of its cache soon after it has opened the last one, also while a reader is on its way to them.
+#[test]
+fn a_new_reader_keeps_the_runs_that_another_process_deletes() {
+    const RECORDS: i64 = 400;
+    let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    cluster.with(|state| state.fetch_max_bytes = 1);
+    cluster.fill(0, 0..RECORDS, 0);
+    let options = format!("cache_dir={}", cache.path().display());
+    let Some(mounted) = Mounted::with(cluster.spec(), &options) else { return };
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl").len() as i64, RECORDS);
+    let reader = File::open(mounted.path("t/0/log.tsv")).unwrap();
+    delete_cache(&cache.path().join("clusters"));
+    cluster.with(|state| state.logs[0].compact(|record| record.offset % 2 == 0));
+    assert_eq!(read_to_string(reader).unwrap().lines().count() as i64, RECORDS);
 }
 
 /// Caches a value of `k` and an aborted one. Then the cleaner removes the aborted one and its marker, and the producer commits another key.
@@ -141,6 +175,110 @@ fn a_cached_record_is_not_committed_by_the_next_marker_when_its_own_is_gone() {
         assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1]);
     });
     assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [0, 3]);
+}
+
+#[test]
+fn a_lost_marker_is_not_forgotten_when_another_leader_shows_an_earlier_gap() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    cluster.with(|state| {
+        state.fetch_max_bytes = 1;
+        state.logs[0].append(vec![keyed(1, "early")]);
+        state.logs[0].append_batch(in_transaction(keyed(2, "aborted")));
+        state.logs[0].open_from = Some(2);
+    });
+    let mut other = File::open(mounted.path("t/0/by-offset/2...jsonl")).unwrap();
+    assert_eq!(offsets(read_to_string(&mut other).unwrap()), [2]);
+    cluster.with(|state| {
+        let log = &mut state.logs[0];
+        log.append_batch(Plan::marker(3, 7, false));
+        log.compact(|record| record.offset == 2);
+        log.append_batch(in_transaction(keyed(4, "committed")));
+        log.append_batch(Plan::marker(5, 7, true));
+        log.open_from = None;
+    });
+    outlast(PROMISED_AGE);
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/by-offset/3...jsonl"), [4]);
+    cluster.with(|state| state.logs[0].elect(1));
+    outlast(PROMISED_AGE);
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [1, 2, 4]);
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [1, 4]);
+}
+
+/// The mount learns that the value is there, and later that the key's next record is gone. That one was committed, and was deleted in its turn.
+#[test]
+fn a_value_does_not_return_when_the_record_after_it_is_gone() {
+    for reader in ["cat $M/t/0/table.jsonl", "! cat $M/t/0/by-key/k 2>/dev/null && cat $M/t/0/table.jsonl"] {
+        let cluster = SimulatedCluster::start(1, 0);
+        let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+        cluster.with(|state| {
+            state.fetch_max_bytes = 1;
+            state.logs[0].append(vec![keyed(0, "k"), keyed(1, "neighbour")]);
+            state.logs[0].append_batch(in_transaction(keyed(2, "k")));
+            state.logs[0].append_batch(Plan::marker(3, 7, true));
+        });
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1, 2]);
+        // The gap puts the cached records in doubt, so the mount asks for the first batch again.
+        cluster.with(|state| state.logs[0].append(vec![keyed(5, "last")]));
+        outlast(PROMISED_AGE);
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/by-key/neighbour.jsonl"), [1]);
+        cluster.with(|state| state.logs[0].compact(|record| [0, 2].contains(&record.offset)));
+        assert_eq!(printed_offsets(&mounted, reader), [1, 5], "{reader}");
+    }
+}
+
+/// Retention deletes all segments of a directory, of which an open `tail` keeps the first.
+#[test]
+fn an_open_tail_shows_no_aborted_record_after_retention() {
+    for is_idle in [true, false] {
+        let mut log = Growing::new();
+        let write = |log: &Growing, plan: Plan| log.write(&encode(&plan)[0].bytes);
+        let plain = |offset| Plan::of(vec![keyed(offset, "k")], Compression::None);
+        for plan in [plain(0), in_transaction(keyed(1, "k")), Plan::marker(2, 7, false), plain(3)] {
+            write(&log, plan);
+        }
+        let Some(mounted) = Mounted::new(log.data()) else { return };
+        let path = mounted.path("t/0@committed/tail.jsonl");
+        let mut tail = File::open(&path).unwrap();
+        let before = read_to_string(&mut tail).unwrap();
+        assert_eq!(offsets(&before), [0, 3]);
+        let (paused, next) = (mounted.pause(), if is_idle { 4 } else { 5 });
+        (4..next).for_each(|offset| write(&log, plain(offset)));
+        log.truncate(std::fs::metadata(log.segment(0)).unwrap().len(), next);
+        log.roll();
+        write(&log, plain(next));
+        std::fs::remove_file(log.segment(0)).unwrap();
+        drop(paused);
+        let newest = printed_offsets(&mounted, "cat $M/t/0@committed/tail.jsonl");
+        assert_eq!(newest, if is_idle { vec![0, 3, 4] } else { vec![5] });
+        // The mount has not seen whether a transaction began or ended with the offset 4.
+        match read_to_string(&mut tail) {
+            Ok(later) => assert!(is_idle && offsets(&later) == [4], "{later}"),
+            Err(error) => assert!(!is_idle && error.raw_os_error() == Some(libc::ESTALE), "{error}"),
+        }
+    }
+}
+
+#[test]
+fn the_command_tail_searches_again_when_retention_meets_one_of_its_fetches() {
+    for path in ["t/0/log.jsonl", "t/0@committed/log.jsonl", "t/0/tail.jsonl", "t/all/log.jsonl"] {
+        for batches in 0..10 {
+            let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+            cluster.fill(0, 0..10, 0);
+            cluster.with(|state| {
+                state.fetch_max_bytes = 1;
+                let bytes = 1 + state.logs[0].size() / 10 * batches;
+                state.change = Some((bytes, Box::new(|logs: &mut [Log]| logs[0].delete_before(8))));
+            });
+            let script = format!("topicfs tail -n 5 {} {path}", cluster.spec());
+            let (code, output, said) = bash(directory.path(), &script);
+            let shown = offsets(output);
+            assert!(
+                code == 0 && (shown == [8, 9] || shown == [5, 6, 7, 8, 9]),
+                "{path}, {batches}: {shown:?} {said}"
+            );
+        }
+    }
 }
 
 /// The mount keeps neither the outcomes nor the maps of so many runs, and has to find the same ones again.

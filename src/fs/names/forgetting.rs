@@ -6,6 +6,7 @@ use std::ffi::{OsStr, OsString};
 use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -29,32 +30,53 @@ pub enum Forget {
 /// short, and each takes some hundred bytes here, too: a job that reads the last 1000 records every minute would add
 /// 300 MB a day.
 const KEPT_NAMES: usize = 16 * 1024;
+/// Few such names are used twice, so a mount would otherwise grow for hours until it has that many.
+const NAME_AGE: Duration = Duration::from_secs(600);
+
+/// The name of a file below a partition.
+#[derive(Debug)]
+struct KnownName {
+    parent: u64,
+    name: OsString,
+    ino: u64,
+    since: Instant,
+}
 
 /// Chooses the names that the kernel should drop.
 #[derive(Debug, Default)]
 pub(crate) struct Forgetting {
-    /// Names of files below partitions, with the inode numbers of their directories. The oldest comes first.
-    recent: Mutex<VecDeque<(u64, OsString)>>,
+    /// The oldest comes first.
+    recent: Mutex<VecDeque<KnownName>>,
     /// Receives names that the kernel should forget. Not set if no thread passes them on.
     to_forget: OnceLock<Sender<Forget>>,
 }
 
 impl Forgetting {
     /// Notes that the kernel has learned the name of a file below a partition.
-    pub(super) fn note_name(&self, parent: u64, name: &OsStr) {
+    pub(super) fn note_name(&self, parent: u64, name: &OsStr, ino: u64) {
         if self.to_forget.get().is_some() {
-            self.recent.lock().push_back((parent, name.to_owned()));
+            self.recent.lock().push_back(KnownName {
+                parent,
+                name: name.to_owned(),
+                ino,
+                since: Instant::now(),
+            });
         }
     }
 
-    /// Makes the kernel drop the oldest names if there are too many. It looks them up again if a program still uses
-    /// them.
-    pub(crate) fn forget_oldest(&self) {
+    /// Makes the kernel drop old names, and more if there are too many. It looks them up again if a program still uses them.
+    pub(crate) fn forget_oldest(&self, inodes: &Inodes, now: Instant) {
         let Some(sender) = self.to_forget.get() else { return };
         let mut names = self.recent.lock();
         let surplus = names.len().saturating_sub(KEPT_NAMES);
-        for (parent, name) in names.drain(..surplus) {
-            let _ = sender.send(Forget::Name(parent, name));
+        let old = names.partition_point(|known| known.since + NAME_AGE <= now);
+        for known in Vec::from_iter(names.drain(..surplus.max(old))) {
+            // `/proc` would show an open file as deleted.
+            if inodes.opens(known.ino) > 0 {
+                names.push_back(KnownName { since: Instant::now(), ..known });
+            } else {
+                let _ = sender.send(Forget::Name(known.parent, known.name));
+            }
         }
     }
 
@@ -88,5 +110,28 @@ impl Forgetting {
         for (parent, name) in names {
             let _ = sender.send(Forget::Name(parent, name));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_names_are_dropped_unless_their_files_are_open() {
+        let (forgetting, inodes) = (Forgetting::default(), Inodes::default());
+        let told = forgetting.subscribe();
+        let [open, closed] = [Node::Readme, Node::Ignore].map(|node| inodes.look_up(node).0);
+        inodes.opened(open);
+        forgetting.note_name(ROOT_INO, "open".as_ref(), open);
+        forgetting.note_name(ROOT_INO, "closed".as_ref(), closed);
+        let dropped_after = |time: Duration| {
+            forgetting.forget_oldest(&inodes, Instant::now() + time);
+            Vec::from_iter(told.try_iter().filter(|what| matches!(what, Forget::Name(..))))
+        };
+        assert_eq!(dropped_after(Duration::ZERO), []);
+        assert_eq!(dropped_after(NAME_AGE), [Forget::Name(ROOT_INO, "closed".into())]);
+        inodes.released(open);
+        assert_eq!(dropped_after(NAME_AGE), [Forget::Name(ROOT_INO, "open".into())]);
     }
 }

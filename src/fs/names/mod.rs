@@ -13,6 +13,7 @@
 //! | `deferred` | answers look-ups that take long before their nodes are found |
 //! | `reach` | says how a name depends on the end of the log |
 //! | `reservations` | keeps a name on one file from a program's `stat` to its `open` |
+//! | `copiers` | hides from `cp` that a file has got another inode in that time |
 //! | `current` | checks whether a name still stands for the same node |
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
 //! | `unreadable` | stand-ins for the names of a partition that can't be read |
@@ -26,6 +27,7 @@ pub(super) mod all;
 pub mod by_key;
 pub(crate) mod by_time;
 mod control_file;
+mod copiers;
 pub(super) mod current;
 pub(super) mod deferred;
 pub(super) mod dumps;
@@ -55,6 +57,7 @@ use std::ffi::OsStr;
 use std::sync::mpsc::Receiver;
 
 use crate::catalog::Tree;
+use crate::fs::names::copiers::Copiers;
 use crate::fs::names::deferred::Deferred;
 use crate::fs::names::forgetting::{Forget, Forgetting};
 use crate::fs::names::inodes::Inodes;
@@ -78,6 +81,7 @@ pub struct Names {
     pub(super) tails: Tails,
     pub(super) forgetting: Forgetting,
     pub(super) reservations: Reservations,
+    pub(super) copiers: Copiers,
 }
 
 impl Names {
@@ -91,7 +95,7 @@ impl Names {
     pub(super) fn look_up(&self, parent: u64, directory: &Node, name: &OsStr, node: &Node) -> u64 {
         let (ino, is_new) = self.inodes.look_up(node.clone());
         if is_new && !node.is_dir() && matches!(directory, Node::Of(..) | Node::OfAll(..)) {
-            self.forgetting.note_name(parent, name);
+            self.forgetting.note_name(parent, name, ino);
         }
         ino
     }

@@ -6,19 +6,16 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::ffi::{OsStr, OsString};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 
 use crate::fs::attributes::caching::NAME_TTL;
-use crate::fs::attributes::callers::name_of;
+use crate::fs::names::copiers::{COPIER_PAUSE, is_copier};
 use crate::fs::names::node::Node;
 
 /// A program may look at a few files before it opens them, as `diff` does.
 const NAMES_OF_THREAD: usize = 4;
-/// These programs open a file right after its `stat`, so only a busy machine makes them pause.
-const COPIERS: [&str; 3] = ["cp", "install", "tar"];
-const COPIER_PAUSE: Duration = Duration::from_secs(10);
 
 /// The files that each thread is about to open. Programs that the mount can't see share the thread 0.
 #[derive(Debug, Default)]
@@ -64,8 +61,7 @@ impl Reservations {
 
     /// Reserves a node under a name, and returns it. If another look-up of the thread has been quicker, returns the node of that one.
     pub(crate) fn reserve(&self, thread: u32, name: Option<(u64, &OsStr)>, node: Node) -> Node {
-        let is_copier = name_of(thread).is_some_and(|program| COPIERS.contains(&program.as_str()));
-        let until = Instant::now() + if is_copier { COPIER_PAUSE } else { NAME_TTL };
+        let until = Instant::now() + if is_copier(thread) { COPIER_PAUSE } else { NAME_TTL };
         let mut all = self.0.lock();
         all.retain(|_, of_thread| {
             of_thread.retain(Reservation::holds);

@@ -29,6 +29,7 @@ use crate::fs::open_files::handles::{Content, Handle, Handles, PinnedSegments};
 use crate::units::Offset;
 use crate::view::files::place::LogChange;
 use crate::view::formats::format::Format;
+use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// The partitions that a tail shows.
@@ -96,8 +97,11 @@ pub(super) fn keeps_tail(
     let Some(pinned) = pinned_tail(handles, key, format, begin) else { return Ok(false) };
     let partition = call.partition(key)?;
     let (generation, log_start) = (partition.generation()?, partition.start()?);
-    Ok(generation == begin.stamp
-        && pinned.last().is_some_and(|(last, _)| log_start <= last.next_segment_offset()))
+    let is_continued = pinned.last().is_some_and(|(last, _)| log_start <= last.next_segment_offset());
+    let lacks_outcomes = |snapshot: &Snapshot| {
+        snapshot.transactions().is_some_and(|known| pinned.iter().any(|(one, _)| known.has_missed(one.uid)))
+    };
+    Ok(generation == begin.stamp && is_continued && !lacks_outcomes(&*call.snapshot(key)?))
 }
 
 /// Returns the segments that an open handle of this tail keeps readable.

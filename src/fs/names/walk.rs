@@ -31,6 +31,7 @@ use crate::threads::progress::Total;
 use crate::units::Offset;
 use crate::units::TopicPartition;
 use crate::view::files::ahead::Reader;
+use crate::view::files::place::LogChange;
 use crate::view::files::record_file::remaining::{Expiry, Printed, Remaining};
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
@@ -276,7 +277,9 @@ impl Fs {
         let follow = Follow { format: node.format()?, since: FollowStart::Offset(Offset(0)) };
         let counts = self.topic_counts.of(node.topic());
         let file = FollowFile::open_at(&self.call(), node, follow, &places, counts, Arc::default());
-        Some(Content::Follow(Arc::new(file.ok()?)))
+        // After a truncation, the offsets may stand for other records. The file reports that.
+        let is_continuous = self.call().change_at(&places).ok()? != LogChange::Rewritten;
+        file.ok().filter(|_| is_continuous).map(|file| Content::Follow(Arc::new(file)))
     }
 
     /// Returns the node for `name` in the directory `parent`.

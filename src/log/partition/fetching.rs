@@ -13,7 +13,7 @@ use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
 use crate::log::source::on_demand::{
-    Detail, KnownCompaction, Lasting, LogHistory, OnDemand, Reads, UnlistedRuns,
+    Detail, KnownCompaction, Lasting, LogHistory, OnDemand, Reads, Recheck, UnlistedRuns,
 };
 use crate::storage::files::horizon::Horizon;
 use crate::threads::side_by_side::Crew;
@@ -145,10 +145,11 @@ impl Partition {
     pub(crate) fn removed_among(
         &self,
         offsets: impl IntoIterator<Item = Offset>,
+        recheck: Recheck,
     ) -> Result<RoaringTreemap, LogError> {
         let Some(history) = self.history() else { return Ok(RoaringTreemap::new()) };
         let offsets = offsets.into_iter().map(|offset| offset.0.cast_unsigned()).collect();
-        Ok(history.removed_among(&[(&self.info, &offsets)])?.pop().unwrap_or_default())
+        Ok(history.removed_among(&[(&self.info, &offsets)], recheck)?.pop().unwrap_or_default())
     }
 
     /// Whether records are fetched when a reader asks for their offsets.

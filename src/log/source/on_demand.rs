@@ -114,14 +114,15 @@ pub(crate) trait LogHistory: Debug + Sync {
     /// Notes an offset that an earlier process has found missing in the replica that is read now.
     fn note_missing(&self, partition: &PartitionInfo, last_missing: Offset);
 
-    /// Returns those of each log's offsets whose records are cached, but gone from the cluster. It asks only about records whose
-    /// tombstones may be among the missing offsets. The partitions must differ, and share their round trips.
+    /// Returns those of each log's offsets whose records are cached, but gone from the cluster. The partitions must differ, and
+    /// share their round trips.
     ///
     /// # Errors
     /// If the cluster doesn't answer.
     fn removed_among(
         &self,
         logs: &[(&PartitionInfo, &RoaringTreemap)],
+        recheck: Recheck,
     ) -> Result<Vec<RoaringTreemap>, LogError>;
 
     /// Prepares for a new reader of these offsets. It must meet no run that the cache has lost and the cluster has changed, since it
@@ -134,6 +135,15 @@ pub(crate) trait LogHistory: Debug + Sync {
         wants: &[(&PartitionInfo, Range<Offset>)],
         used_from: &dyn Fn(&PartitionInfo) -> Offset,
     ) -> Result<(), LogError>;
+}
+
+/// Says which cached records the brokers are asked about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Recheck {
+    /// Those whose tombstones may be among the missing offsets. An earlier answer will do.
+    InDoubt,
+    /// All, whatever earlier answers had. A later record of their key is gone, and it may have replaced them since.
+    All,
 }
 
 /// The traces of compaction that this process has met in a cluster's log.

@@ -40,7 +40,7 @@ use crate::log::batches::scan::Start;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
-use crate::log::transactions::outcomes::LogCut;
+use crate::log::transactions::outcomes::{FirstListing, LogCut};
 use crate::log::transactions::scanned::Scanned;
 use crate::units::{Offset, ProducerId};
 
@@ -61,6 +61,22 @@ pub struct Transactions {
 struct ScanState {
     outcomes: Arc<TransactionOutcomes>,
     at: Option<(SegmentUid, Start)>,
+}
+
+impl ScanState {
+    /// Returns the outcomes with which a scan of all these segments begins.
+    fn outcomes_before(&self, segments: &[Arc<Segment>], later_than: SegmentUid) -> TransactionOutcomes {
+        let Some(first) = segments.first() else { return TransactionOutcomes::default() };
+        // Retention has deleted all of an idle log, and open files may still read it.
+        if self.at.is_some() && self.outcomes.scanned_to == first.base && self.outcomes.open().is_empty() {
+            return TransactionOutcomes::clone(&self.outcomes);
+        }
+        let mut listed = Vec::from_iter(segments.iter().map(|segment| segment.uid));
+        listed.sort_unstable();
+        let mut outcomes = TransactionOutcomes::before(first);
+        outcomes.first_listing = Some(Arc::new(FirstListing { listed, later_than }));
+        outcomes
+    }
 }
 
 impl Transactions {
@@ -118,13 +134,12 @@ impl Transactions {
             partition.compare_uploads(ALL_OFFSETS)?;
         }
         // List the segments while holding the lock. An older listing might lack the segment where the last scan ended.
-        let segments = partition.segments()?;
+        let (later_than, segments) = (SegmentUid::next(), partition.segments()?);
         let resume = state.at.and_then(|(uid, start)| {
             segments.iter().position(|segment| segment.uid == uid).map(|index| (index, start))
         });
         let Some((index, start)) = resume else {
-            let mut outcomes =
-                segments.first().map(|first| TransactionOutcomes::before(first)).unwrap_or_default();
+            let mut outcomes = state.outcomes_before(&segments, later_than);
             let at = follow(&mut outcomes, partition, &segments, sidecars)?;
             *state = ScanState { outcomes: Arc::new(outcomes), at };
             return Ok(state.outcomes.clone());

@@ -17,6 +17,7 @@ use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::log::source::SegmentId;
+use crate::log::source::on_demand::Recheck;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::log::transactions::{OpenTxn, ScanState, TransactionOutcomes, apply, scanned};
 use crate::storage::bounded;
@@ -25,18 +26,26 @@ use crate::units::Offset;
 /// The number of segments in a partition whose results are kept.
 const KEPT_SEGMENTS: usize = 64;
 const KEPT_CONFIRMATIONS: usize = 16_384;
+/// The replica that is read now may have records whose marker another one had removed.
+const MIXED: &str = "the leader of a compacted partition has changed since some of its records were fetched. Each replica compacts \
+    independently, so a record of an aborted transaction may show. Close the topic's files, and read again";
 
 /// The scans that began at the segments which were read last.
 #[derive(Debug)]
 pub struct NearbyTransactions(Mutex<(LruCache<SegmentUid, ScanState>, Confirmations)>);
 
-/// The first offsets of transactions that a cluster still had after a later segment was fetched. A repeated scan must not ask again,
-/// since another answer would change the bytes of a file.
-type Confirmations = LruCache<(Offset, SegmentId), ()>;
+#[derive(Debug)]
+struct Confirmations {
+    /// The first offsets of transactions that a cluster still had after a later segment was fetched. A repeated scan must not ask
+    /// again, since another answer would change the bytes of a file.
+    present: LruCache<(Offset, SegmentId), ()>,
+    has_warned: bool,
+}
 
 impl Default for NearbyTransactions {
     fn default() -> Self {
-        Self(Mutex::new((bounded::lru(KEPT_SEGMENTS), bounded::lru(KEPT_CONFIRMATIONS))))
+        let confirmed = Confirmations { present: bounded::lru(KEPT_CONFIRMATIONS), has_warned: false };
+        Self(Mutex::new((bounded::lru(KEPT_SEGMENTS), confirmed)))
     }
 }
 
@@ -130,15 +139,18 @@ fn hide_cleaned(
 ) -> Result<(), LogError> {
     let end = segment.next_segment_offset();
     let mut open = outcomes.open();
-    open.retain(|txn| txn.first < end && confirmed.get(&(txn.first, next)).is_none());
-    let gone = if open.is_empty() || partition.known_compaction().log_end.is_none() {
-        RoaringTreemap::new()
-    } else {
-        partition.removed_among(open.iter().map(|txn| txn.first))?
+    open.retain(|txn| txn.first < end && confirmed.present.get(&(txn.first, next)).is_none());
+    if open.is_empty() {
+        return Ok(());
+    }
+    let compaction = partition.known_compaction();
+    let gone = match compaction.log_end {
+        Some(_) => partition.removed_among(open.iter().map(|txn| txn.first), Recheck::InDoubt)?,
+        None => RoaringTreemap::new(),
     };
     let is_gone = |txn: &OpenTxn| -> Result<bool, LogError> {
         let offsets = offsets_of(txn, segment)?;
-        Ok(partition.removed_among(offsets.iter().copied())?.len() == offsets.len() as u64)
+        Ok(partition.removed_among(offsets.iter().copied(), Recheck::All)?.len() == offsets.len() as u64)
     };
     for txn in &open {
         if gone.contains(txn.first.0.cast_unsigned()) && is_gone(txn)? {
@@ -147,7 +159,10 @@ fn hide_cleaned(
                 TxnEvent { kind: TxnEventKind::Abort, producer, epoch, offset: end.plus(-1), timestamp };
             Arc::make_mut(outcomes).apply(&abort);
         } else {
-            confirmed.put((txn.first, next), ());
+            confirmed.present.put((txn.first, next), ());
+            if compaction.is_mixed && !std::mem::replace(&mut confirmed.has_warned, true) {
+                tracing::warn!("{}: {MIXED}", partition.name);
+            }
         }
     }
     Ok(())

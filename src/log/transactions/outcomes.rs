@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::log::segment::SegmentUid;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, ProducerId, Timestamp};
 
@@ -62,6 +64,17 @@ pub struct TransactionOutcomes {
     /// All records below this offset were taken into account.
     pub scanned_to: Offset,
     cut: LogCut,
+    /// `None` unless a scan of the whole log has found the outcomes.
+    pub(super) first_listing: Option<Arc<FirstListing>>,
+}
+
+/// The segments that a log had when a scan of its transactions began.
+#[derive(Debug)]
+pub(super) struct FirstListing {
+    /// Sorted.
+    pub(super) listed: Vec<SegmentUid>,
+    /// All later segments have higher numbers.
+    pub(super) later_than: SegmentUid,
 }
 
 /// The transactions that a consistent cut leaves out of a log. To readers, they are aborted.
@@ -103,6 +116,13 @@ impl TransactionOutcomes {
         let mut outcomes = Self { cut, ..self.clone() };
         outcomes.open.retain(|producer, txn| !outcomes.cut.has(*producer, txn.first));
         outcomes
+    }
+
+    /// Whether the scan began after a segment was deleted or replaced. Then its aborted records would pass for committed.
+    pub(crate) fn has_missed(&self, segment: SegmentUid) -> bool {
+        self.first_listing
+            .as_ref()
+            .is_some_and(|first| segment < first.later_than && first.listed.binary_search(&segment).is_err())
     }
 
     /// Returns the first offset that a cut leaves out.

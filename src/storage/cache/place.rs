@@ -1,15 +1,16 @@
 //! Where the bytes of an entry are while it can be read.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::RwLock;
 use rustix::fs::{FallocateFlags, fallocate};
+use rustix::process::{Resource, getrlimit};
 
 use crate::storage::files::disk::DiskFile;
 use crate::storage::files::read_full;
@@ -42,6 +43,26 @@ pub(super) struct Places {
     kept: VecDeque<(Arc<Place>, u64)>,
     bytes: u64,
     pub(super) last_added: Option<Instant>,
+}
+
+/// The files that readers are about to need, by the address of their place, and when that was said last.
+#[derive(Debug, Default)]
+pub(super) struct HeldPlaces(HashMap<usize, (Arc<Place>, Instant)>);
+
+impl HeldPlaces {
+    /// Does nothing for a new place once a quarter of the process's descriptors are held.
+    pub(super) fn add(&mut self, place: &Arc<Place>) {
+        let address = Arc::as_ptr(place).addr();
+        let has_room =
+            || getrlimit(Resource::Nofile).current.is_none_or(|most| (self.0.len() as u64) < most / 4);
+        if self.0.contains_key(&address) || has_room() {
+            self.0.insert(address, (place.clone(), Instant::now()));
+        }
+    }
+
+    pub(super) fn release_after(&mut self, time: Duration) {
+        self.0.retain(|_, (_, since)| since.elapsed() < time);
+    }
 }
 
 impl Place {

@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, Entries, Entry};
 use crate::log::partition::ALL_OFFSETS;
+use crate::log::source::on_demand::Recheck;
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::find::keys::{Bounds, Failure, Index, SearchedKey};
@@ -100,7 +101,7 @@ impl Snapshot {
     /// Returns the keys of index entries, which must be sorted by offset. Each batch is read once.
     fn of_entries(&self, at: &KeysAt, latest: &[Entry]) -> Result<Vec<LiveKey>, Failure> {
         let (mut keys, mut gone, mut rest) = (Vec::new(), Vec::new(), latest);
-        let removed = self.partition.removed_among(latest.iter().map(Entry::offset))?;
+        let removed = self.partition.removed_among(latest.iter().map(Entry::offset), Recheck::InDoubt)?;
         while let Some((first, last)) = rest.first().zip(rest.last()) {
             if self.partition.is_fetched_on_demand() && first.offset() >= self.start()? {
                 // Most batches have some key of the page, so they are fetched ahead.

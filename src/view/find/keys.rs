@@ -10,6 +10,7 @@ use crate::log::LogError;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, BuildOptions, Entries, Entry, KeyIndex};
 use crate::log::partition::ALL_OFFSETS;
+use crate::log::source::on_demand::Recheck;
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::find::shown_key::ShownKey;
@@ -365,7 +366,7 @@ impl Snapshot {
             Offset(i64::MAX) => None,
             end => entries.first_from(hash, end)?,
         };
-        let mut below = bounds.end;
+        let (mut below, mut recheck) = (bounds.end, Recheck::InDoubt);
         loop {
             let entry = match next.take() {
                 Some(entry) => entry,
@@ -377,9 +378,9 @@ impl Snapshot {
                     _ => return Ok(None),
                 },
             };
-            if self.partition.removed_among([entry.offset()])?.is_empty()
-                && let Some(shown) = self.last_in_batch(&entry, bounds, wanted, visit)?
-            {
+            if !self.partition.removed_among([entry.offset()], recheck)?.is_empty() {
+                recheck = Recheck::All;
+            } else if let Some(shown) = self.last_in_batch(&entry, bounds, wanted, visit)? {
                 return Ok(Some(shown));
             }
         }

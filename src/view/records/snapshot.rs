@@ -261,7 +261,12 @@ impl Snapshot {
         segment: &Segment,
     ) -> Result<Option<Arc<TransactionOutcomes>>, LogError> {
         let TransactionState::StableBelow(offset) = self.transactions else {
-            return Ok(self.transactions().cloned());
+            return match self.transactions() {
+                Some(outcomes) if outcomes.has_missed(segment.uid) && segment.is_pinned() => {
+                    Err(segment.stale())
+                }
+                outcomes => Ok(outcomes.cloned()),
+            };
         };
         self.nearby_transactions()
             .outcomes(&self.partition, segment, offset, self.shared.sidecars.as_ref())

@@ -15,6 +15,8 @@ pub struct Log {
     pub epoch: i32,
     /// The first offset of the oldest open transaction.
     pub open_from: Option<i64>,
+    /// The largest timestamp of a first segment that has no record left. Kafka searches only this segment for a time up to it.
+    pub emptied_until: Option<i64>,
     pub(super) batches: Vec<Batch>,
     /// Whether compaction has ever removed a record.
     pub(super) has_gaps: bool,
@@ -58,6 +60,7 @@ impl Log {
             leader,
             epoch: 0,
             open_from: None,
+            emptied_until: None,
             batches,
             has_gaps: false,
             former,
@@ -189,6 +192,7 @@ impl Log {
             -1 => Some((self.end, -1, self.epoch)),
             -2 => return Ok((self.start, -1, self.epochs[0].0)),
             -3 => records.min_by_key(|(_, time, _)| -time),
+            _ if self.emptied_until.is_some_and(|until| timestamp <= until) => None,
             _ => records.find(|(_, time, _)| *time >= timestamp),
         };
         // A new leader gives no answer that could be behind one of the old leader (KIP-207).

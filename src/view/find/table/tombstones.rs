@@ -10,6 +10,7 @@ use roaring::RoaringTreemap;
 
 use super::scan::ByLane;
 use super::{Scanned, Table};
+use crate::log::source::on_demand::Recheck;
 use crate::view::error::ViewError;
 
 /// Each further scan needs another pass of the cleaner.
@@ -26,11 +27,18 @@ impl Table {
         let first = &self.ranges[lanes.start].0.partition;
         let mut removed = ByLane::new();
         let Some(history) = first.history() else { return scan(removed) };
+        let mut earlier_rows = Vec::new();
         for _ in 0..MAX_SCANS {
             let mut found = scan(removed.clone())?;
             let logs =
                 Vec::from_iter(views().zip(&found.0).map(|(view, own)| (&**view.partition, &own.rows)));
-            let gone = history.removed_among(&logs)?;
+            let mut gone = history.removed_among(&logs, Recheck::InDoubt)?;
+            let new_rows =
+                Vec::from_iter(found.0.iter().zip(&earlier_rows).map(|(own, earlier)| &own.rows - earlier));
+            let logs = Vec::from_iter(views().map(|view| &**view.partition).zip(&new_rows));
+            gone.iter_mut()
+                .zip(history.removed_among(&logs, Recheck::All)?)
+                .for_each(|(own, more)| *own |= more);
             if gone.iter().all(RoaringTreemap::is_empty) {
                 views().for_each(|view| view.warn_of_mixed_replicas());
                 found.0.iter_mut().for_each(|own| own.undecided.clear());
@@ -46,8 +54,12 @@ impl Table {
                 .zip(&gone)
                 .map(|both| if has_lost_undecided(&both) { &both.0.undecided } else { &none });
             let logs = Vec::from_iter(views().map(|view| &**view.partition).zip(undecided));
-            let gone = gone.iter().zip(history.removed_among(&logs)?).map(|(rows, others)| rows | others);
+            let gone = gone
+                .iter()
+                .zip(history.removed_among(&logs, Recheck::InDoubt)?)
+                .map(|(rows, others)| rows | others);
             lanes.clone().zip(gone).for_each(|(lane, own)| *removed.entry(lane).or_default() |= own);
+            earlier_rows = found.0.into_iter().map(|own| own.rows).collect();
         }
         Err(first.stale().into())
     }
