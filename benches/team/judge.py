@@ -345,7 +345,10 @@ class Case:
         last_shown = {record.partition: record for record in shown}.values()
         # A marker is not in the ledger. It counts as deleted with the record before it.
         following = [self.log.by_offset.get((record.partition, record.offset + 1), record) for record in last_shown]
-        return self.question.topic != Topic.COMPACTED and any(self._went_during_read(record) for record in unread + following)
+        # In a partition of which it has printed nothing, it waits at the last stable offset, even if earlier records lie behind that.
+        silent = {*range(PARTITIONS)} - {record.partition for record in last_shown} if self.question.is_committed else set()
+        undecided = [record for record in self.log.recent if record.partition in silent and self.question.partition in (None, record.partition) and record.stable_at > self.fresh_at]
+        return self.question.topic != Topic.COMPACTED and any(self._went_during_read(record) for record in unread + following + undecided)
 
 
 def _error_kind(answer: Answer) -> str:

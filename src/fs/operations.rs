@@ -273,7 +273,7 @@ impl Fs {
                     FollowRead::Nothing(seen) => Read::Waits(file.clone(), seen),
                 });
             }
-            content => match content.read(&waiting.call, at, len) {
+            content => match self.open_files.name_followers.read(&waiting.call, (number, content), at, len) {
                 // A failed read would end `tail -F`. Its next `fstat` fails instead, and it goes on in a new file.
                 Err(error)
                     if error.errno() == libc::ESTALE && self.can_resume(&waiting.call, number, &handle) =>
@@ -304,8 +304,8 @@ impl Fs {
         if let Some(follower) = self.open_files.name_followers.thread_of(number) {
             let end = at + out.len() as u64;
             let size = self.open_files.reported_sizes.last_exact(follower, handle.ino).map(|last| last.size);
-            let is_done = out.len() < len || size == Some(end);
-            self.open_files.name_followers.note_position(number, &handle, is_done.then_some(end));
+            let is_at_place = out.len() < len || size == Some(end) || handle.content.len_to_place(end) == 0;
+            self.open_files.name_followers.note_position(number, &handle, is_at_place.then_some(end));
         }
         handle.counts.read_bytes.add(out.len() as u64);
         handle.reader.furthest.fetch_max(at + out.len() as u64, Ordering::Relaxed);

@@ -1,6 +1,8 @@
 //! A follower prints each record once, and doesn't end while the log goes on.
 
+use std::io::{BufRead, BufReader};
 use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -207,5 +209,33 @@ fn followers_of_a_directory_go_on_through_compaction() {
         clean(&sealed);
         log.append(3);
         command.signal("CONT");
+    }
+}
+
+/// The program's output fills a pipe, so it stands within a record when the cleaner comes.
+#[test]
+fn tail_by_name_goes_on_when_the_cleaner_comes_between_two_of_its_reads() {
+    for path in ["t/0/log.jsonl", "t/all/log.jsonl"] {
+        let mut log = Growing::new();
+        while std::fs::metadata(log.segment(0)).unwrap().len() < 4 << 20 {
+            log.append(10);
+        }
+        log.roll();
+        log.append(1);
+        let Some(mounted) = Mounted::new(log.data()) else { return };
+        let directory = tempfile::tempdir().unwrap();
+        let script = format!("exec timeout 120 tail -n +1 -F -s 0.1 {} 2> err", mounted.path(path).display());
+        let mut tail = sh(directory.path(), &script).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(tail.stdout.take().unwrap()).lines();
+        let mut next_offset = || lines.next().map(|line| offsets(line.unwrap())[0]);
+        assert_eq!(next_offset(), Some(0));
+        clean(&log.segment(0));
+        // Another reader makes the mount see the new segment.
+        std::fs::read(mounted.path("t/0/tail-1")).unwrap();
+        let printed = Vec::from_iter((1..log.end()).map_while(|_| next_offset()));
+        // `tail` ends when its pipe is closed.
+        drop(lines);
+        tail.wait().unwrap();
+        assert!(printed == Vec::from_iter(1..log.end()), "{path}: {:?}: {}", printed.last(), mounted.log());
     }
 }

@@ -103,6 +103,15 @@ impl Content {
         }
     }
 
+    /// Returns how many bytes a reader that has just read up to the position `at` needs to come to a known place. 0 if that is unknown.
+    pub(crate) fn len_to_place(&self, at: u64) -> usize {
+        match self {
+            Self::RecordFile(record_file, _) => record_file.len_to_place(at).unwrap_or(0),
+            Self::Merged(merged) => merged.len_to_place(at),
+            _ => 0,
+        }
+    }
+
     /// Returns the places of a reader that has just read up to the position `at`, if they can be found.
     pub(crate) fn places_at(&self, at: u64) -> Option<Vec<PlaceInLog>> {
         match self {

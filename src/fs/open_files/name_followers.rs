@@ -8,21 +8,28 @@
 //! | nothing has happened to the records that it still needs | the file that it has open |
 //! | they were compacted, or it has closed the file after an error | a file that begins with its next offset |
 //! | the log was truncated or replaced | the file that all programs get, and the mount logs a warning |
+//!
+//! Another file can only begin between two records. So if a read ends within a record, the mount keeps the rest for the next ones.
 
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
 use crate::fs::names::paths::path_of;
-use crate::fs::open_files::handles::Handle;
+use crate::fs::open_files::handles::{Content, Handle};
 use crate::units::Offset;
+use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::files::place::{LogChange, PlaceInLog};
 use crate::view::scope::{CHEAP_BYTES, Effort};
+
+/// The most bytes that are kept for the next reads of one file.
+const MAX_REST_BYTES: usize = 4 << 20;
 
 /// The names that programs follow.
 #[derive(Debug, Default)]
@@ -44,6 +51,8 @@ struct FollowedFile {
     handle: Option<Arc<Handle>>,
     /// The next offsets that the program needs. `None` if they are unknown.
     places: Option<Vec<PlaceInLog>>,
+    /// The position at which the last read has ended, and the bytes from there to the next known place.
+    rest: (u64, Bytes),
     has_failed_read: bool,
 }
 
@@ -95,11 +104,44 @@ impl NameFollowers {
     ) {
         let Some(path) = path_of(call, &handle.node) else { return };
         let mut names = self.0.lock();
-        let file = FollowedFile { number, handle: Some(handle), places, has_failed_read: false };
+        let file = FollowedFile {
+            number,
+            handle: Some(handle),
+            places,
+            rest: Default::default(),
+            has_failed_read: false,
+        };
         if let Some(earlier) = names.by_thread.entry(caller).or_default().insert(path.clone(), file) {
             names.open.remove(&earlier.number);
         }
         names.open.insert(number, (caller, path));
+    }
+
+    /// Reads an open file. If a program prints a name from it, the result may also be short because it ends at a known place.
+    pub(crate) fn read(
+        &self,
+        call: &Call<'_>,
+        (number, content): (u64, &Content),
+        at: u64,
+        len: usize,
+    ) -> Result<ReplyBytes, FsError> {
+        let kept = self.0.lock().file(number).map(|file| std::mem::take(&mut file.rest));
+        let Some((kept_at, mut rest)) = kept else { return content.read(call, at, len) };
+        let out = if kept_at == at && !rest.is_empty() {
+            ReplyBytes::from(rest.split_to(len.min(rest.len())).to_vec())
+        } else {
+            let out = content.read(call, at, len)?;
+            let end = at + out.len() as u64;
+            let wanted = Some(content.len_to_place(end)).filter(|len| (1..=MAX_REST_BYTES).contains(len));
+            // The program's next read meets an error itself.
+            let ahead = wanted.and_then(|len| content.read(call, end, len).ok()).unwrap_or_default();
+            rest = Vec::from_iter(ahead.iter()).concat().into();
+            out
+        };
+        if let Some(file) = self.0.lock().file(number) {
+            file.rest = (at + out.len() as u64, rest);
+        }
+        Ok(out)
     }
 
     /// Returns the thread that prints a name from the handle with this number.
@@ -122,7 +164,7 @@ impl NameFollowers {
             .map(|file| file.number)
     }
 
-    /// Notes how far a handle is read. `end` is `None` if the program will read on before it looks at the file again.
+    /// Notes how far a handle is read. `end` is `None` if the program will read on within a block before it looks at the file again.
     pub(crate) fn note_position(&self, number: u64, handle: &Arc<Handle>, end: Option<u64>) {
         let places = end.and_then(|end| handle.content.places_at(end));
         if let Some(file) = self.0.lock().file(number) {
@@ -133,7 +175,10 @@ impl NameFollowers {
 
     pub(in crate::fs) fn released(&self, number: u64) {
         let mut names = self.0.lock();
-        let handle = names.file(number).and_then(|file| file.handle.take());
+        let handle = names.file(number).and_then(|file| {
+            file.rest = Default::default();
+            file.handle.take()
+        });
         names.open.remove(&number);
         // The handle may close files, which must not happen under the lock.
         drop(names);

@@ -139,6 +139,11 @@ impl Merged {
         Some(self.places(&offsets))
     }
 
+    /// Returns how many bytes a reader that has just read up to the position `at` needs to stand between two records.
+    pub(crate) fn len_to_place(&self, at: u64) -> usize {
+        self.positions.lock().rest_at(at.saturating_sub(self.format.header().len() as u64))
+    }
+
     /// Partitions that have joined later have no offset, and stand at their starts.
     fn places(&self, offsets: &[Offset]) -> Vec<PlaceInLog> {
         let place = |(index, share): (usize, &Arc<Share>)| {

@@ -1,9 +1,12 @@
 //! Turns a position in a [`RecordFile`] back into an offset, so that its reader can go on in another file.
 
+use std::sync::Arc;
+
 use super::RecordFile;
 use super::parts::{NextPart, Part};
 use crate::log::LogError;
 use crate::units::Offset;
+use crate::view::caches::layout::to_index;
 use crate::view::files::place::PlaceInLog;
 use crate::view::files::render::Edge;
 use crate::view::records::snapshot::Snapshot;
@@ -23,13 +26,32 @@ impl RecordFile {
         Ok(offset.map(|offset| PlaceInLog { offset, ..self.first_place() }))
     }
 
+    /// Returns the number of bytes from the position `at` to the end of its block, where the place is known without a read.
+    ///
+    /// # Errors
+    /// If the segment with that position can't be read.
+    pub(crate) fn len_to_place(&self, at: u64) -> Result<usize, LogError> {
+        let found = self.part_at(&self.snapshot()?, at.saturating_sub(self.format.header().len() as u64))?;
+        let rest = |(part, output): (Arc<Part>, u64)| {
+            Some(part.map.at_output(self.format, output.checked_sub(1)?)?.end - output)
+        };
+        Ok(found.and_then(rest).map_or(0, to_index))
+    }
+
     fn offset_at(&self, at: u64) -> Result<Option<Offset>, LogError> {
         let snapshot = &self.snapshot()?;
+        let Some((part, output)) = self.part_at(snapshot, at)? else { return Ok(None) };
+        self.offset_in_part(snapshot, &part, output)
+    }
+
+    /// Returns the part in which a reader stands at the position `at`, and the position in its segment's output.
+    fn part_at(&self, snapshot: &Snapshot, at: u64) -> Result<Option<(Arc<Part>, u64)>, LogError> {
         let (mut index, mut part_start) = self.part_before(at);
         while let NextPart::Listed(part) = self.listed_part(snapshot, index)? {
             let part_end = part_start + self.part_len(snapshot, &part)?;
             if at <= part_end {
-                return self.offset_in_part(snapshot, &part, at - part_start + self.skip(snapshot, &part)?);
+                let output = at - part_start + self.skip(snapshot, &part)?;
+                return Ok(Some((part, output)));
             }
             index += 1;
             part_start = part_end;

@@ -82,6 +82,11 @@ impl Positions {
         reader.map(|reader| reader.checkpoint().offsets).or_else(|| (at == 0).then(Arc::default))
     }
 
+    /// Returns the length of the rest of the record within which a kept reader stands at position `at`.
+    pub(super) fn rest_at(&self, at: u64) -> usize {
+        self.readers.iter().rfind(|reader| reader.position() == at).map_or(0, |reader| reader.left.len())
+    }
+
     /// Keeps a reader for the next read.
     pub(super) fn keep(&mut self, reader: Reader) {
         self.readers.push(reader);
