@@ -76,6 +76,10 @@ impl LogHistory for Arc<Shared> {
         KnownCompaction { origin: hasher.finish(), is_mixed, log_end }
     }
 
+    fn last_seen_stable(&self, info: &PartitionInfo) -> Option<Offset> {
+        self.partition(info).state.lock().answers.stable.map(|(stable, _)| stable)
+    }
+
     fn note_missing(&self, info: &PartitionInfo, last_missing: Offset) {
         let partition = self.partition(info);
         if let Some(replica) = self.replica_of(&partition) {

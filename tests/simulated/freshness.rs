@@ -127,6 +127,10 @@ fn no_old_end_is_shown_during_an_outage() {
         let (code, output, said) = run_in(&mounted, &format!("cat $M/t/{path}"));
         assert!(code == 1 && output.is_empty() && said.contains("timed out"), "{path}: {output}{said}");
     }
+    for path in ["0/tail-2", "0/by-offset/3..100.jsonl"] {
+        let (code, _, said) = run_in(&mounted, &format!("wc -c $M/t/{path}"));
+        assert!(code == 1 && said.contains("timed out"), "{path}: {said}");
+    }
     assert_eq!(
         printed_offsets(&mounted, "cat $M/t/0/head-2.jsonl $M/t/0/by-offset/2..4.jsonl"),
         [0, 1, 2, 3]
@@ -250,4 +254,26 @@ fn an_empty_period_gets_the_next_record() {
         outlast(PROMISED_AGE);
         assert_eq!(printed_offsets(&mounted, &reader), [next], "{reader}");
     }
+}
+
+/// The range ends below the known end of the log, but not below its known last stable offset.
+#[test]
+fn a_committed_range_has_a_transaction_that_has_just_ended() {
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.fill(0, 0..2, 0);
+    cluster.with(|state| {
+        state.logs[0].append_batch(in_transaction(record(0, 2, 0)));
+        state.logs[0].open_from = Some(2);
+        state.round_trip = ROUND_TRIP;
+    });
+    cluster.fill(0, 3..9, 0);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let reader = "cat $M/t/0@committed/by-offset/1..5.jsonl";
+    assert_eq!(printed_offsets(&mounted, reader), [1]);
+    cluster.with(|state| {
+        state.logs[0].append_batch(Plan::marker(9, 7, true));
+        state.logs[0].open_from = None;
+    });
+    outlast(PROMISED_AGE);
+    assert_eq!(printed_offsets(&mounted, reader), [1, 2, 3, 4]);
 }

@@ -9,6 +9,7 @@ use crate::fs::names::{all, lookup, table};
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::on_demand::Freshness;
 use crate::units::Offset;
+use crate::view::scope::Isolation;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reach {
@@ -74,7 +75,14 @@ impl Reach {
 
     /// Returns the freshness that the look-up of a reader needs. A growing file gets its end when it is opened.
     pub(crate) fn freshness(self, call: &Call<'_>, parent: &Node) -> Freshness {
-        let known_end = || call.view(parent.partition()?).ok()?.partition.known_end();
+        let known_end = || {
+            let key = parent.partition()?;
+            let partition = &call.view(key).ok()?.partition;
+            match key.isolation {
+                Isolation::ReadUncommitted => partition.known_end(),
+                Isolation::ReadCommitted => partition.history()?.last_seen_stable(partition),
+            }
+        };
         match self {
             _ if call.source.on_demand().is_none() => Freshness::Loose,
             Self::Nothing | Self::Growing => Freshness::Loose,

@@ -16,6 +16,7 @@ use crate::fs::names::grammar::README;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey, UnreadableName};
 use crate::fs::names::{all, lookup};
 use crate::log::LogError;
+use crate::log::source::on_demand::Freshness;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// Returns the stand-in for a name whose look-up has failed. Returns the error if it doesn't say that the source is
@@ -84,6 +85,8 @@ fn asked_for_offsets<'a>(call: &Call<'_>, parent: &'a Node, name: &str) -> Optio
 /// Repeats the look-up of a stand-in, and returns its error. If the name can be read now, the error is `ESTALE`,
 /// which makes the kernel look it up again.
 pub(crate) fn error_of(fs: &Fs, call: &Call<'_>, unreadable: &UnreadableName) -> FsError {
+    // With the last known offsets, the name might seem readable although its next look-up fails again.
+    let _demand = Freshness::Current.demand();
     let found = child(fs, call, &unreadable.parent, &unreadable.name);
     match found.and_then(|node| stat::attributes(fs, call, 0, &node, Effort::Bytes(CHEAP_BYTES))) {
         Err(error) if error.is_unreadable() => error,

@@ -10,6 +10,7 @@
 //! | `density` | whether compaction has worked on a segment |
 //! | `indexed_end` | tells by its indexes that a log was cut |
 //! | `resting` | an unused segment in a fourth of the memory |
+//! | `uid` | the number of a segment within a process |
 //! | [`facts`] | results that stay true because a sealed segment doesn't change |
 //! | [`beside`] | the files of a segment that are compared with each other |
 
@@ -25,6 +26,9 @@ pub(in crate::log) mod resting;
 mod time_check;
 pub mod time_hint;
 pub mod times;
+pub(in crate::log) mod uid;
+
+pub use uid::SegmentUid;
 
 #[doc(hidden)]
 pub use crate::log::batches::{entries, index_check, scan, start, suspects};
@@ -33,7 +37,7 @@ pub use {beside::base_of_name, file_state as seen};
 
 use std::io;
 use std::ops::Deref;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::SystemTime;
 
@@ -56,18 +60,6 @@ use crate::units::{Offset, Position, Timestamp};
 
 /// An open log, or a file beside it.
 pub type LogFile = Arc<dyn OpenFile>;
-
-/// Identifies a segment in this process. A segment that was cut or replaced gets a new number, even if its id stays the same.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SegmentUid(u64);
-
-impl SegmentUid {
-    /// Returns a number that was never used.
-    pub fn next() -> Self {
-        static LAST: AtomicU64 = AtomicU64::new(0);
-        Self(LAST.fetch_add(1, Ordering::Relaxed))
-    }
-}
 
 /// One segment of a listing. If it is cut or replaced, another `Segment` takes its place. Most are never read, so large fields are boxed.
 #[derive(Debug)]

@@ -111,6 +111,9 @@ pub(crate) trait LogHistory: Debug + Sync {
 
     fn compaction(&self, partition: &PartitionInfo) -> KnownCompaction;
 
+    /// Returns the highest last stable offset that a broker has reported, without a request.
+    fn last_seen_stable(&self, partition: &PartitionInfo) -> Option<Offset>;
+
     /// Notes an offset that an earlier process has found missing in the replica that is read now.
     fn note_missing(&self, partition: &PartitionInfo, last_missing: Offset);
 

@@ -127,9 +127,13 @@ impl Places {
     pub(super) fn add(&mut self, place: &Arc<Place>, len: u64, max_bytes: u64, max_count: usize) {
         /// A reader needs the entry that was added last, however low the limit is.
         const LEAST_KEPT: usize = 4;
+        /// So many followed partitions can take turns, and each still has one item in the list.
+        const RECENT: usize = 64;
         // Many small writes to the same entries must not make the list long.
         let len = len.max(BLOCK_BYTES / 16);
-        self.kept.push_back((place.clone(), len));
+        let recent = self.kept.iter().rev().take(RECENT).position(|(kept, _)| Arc::ptr_eq(kept, place));
+        let earlier = recent.and_then(|back| self.kept.remove(self.kept.len() - 1 - back));
+        self.kept.push_back((place.clone(), len + earlier.map_or(0, |(_, bytes)| bytes)));
         (self.bytes, self.last_added) = (self.bytes + len, Some(Instant::now()));
         while self.kept.len() > LEAST_KEPT && (self.bytes > max_bytes || self.kept.len() > max_count) {
             self.bytes -= self.kept.pop_front().map_or(0, |(_, len)| len);
