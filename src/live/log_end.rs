@@ -85,3 +85,15 @@ impl SilentEnd<'_> {
         Some(self.cluster.fetch(self.partition, from, options).ok()?.records)
     }
 }
+
+/// Returns the largest timestamp of the batch that holds `offset`. `None` if the broker sends no such batch, or fails.
+pub(super) fn time_of_batch(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    offset: Offset,
+) -> Option<Timestamp> {
+    // A broker sends the first batch whole, whatever the limit is.
+    let options = FetchOptions { max_bytes: 1, wait: Duration::ZERO, ..FetchOptions::default() };
+    let records = cluster.fetch(partition, offset, options).ok()?.records;
+    Some(Batch::parse(entries(&records).next()?).ok()?.header.max_timestamp)
+}

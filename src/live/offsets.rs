@@ -12,6 +12,7 @@ use parking_lot::MutexGuard;
 use crate::client::{At, BrokerId, ClientError};
 use crate::live::answers::{Age, KEPT_TIMES, Need, Question};
 use crate::live::failures::Failure;
+use crate::live::log_end::time_of_batch;
 use crate::live::outages::CHECK_INTERVAL;
 use crate::live::partition::{Bounds, ClusterPartition, State, Term};
 use crate::live::queues::Work;
@@ -33,6 +34,8 @@ const MAX_SEARCHES: usize = 20_000;
 const HOUR_MS: i64 = 3600 * 1000;
 /// The question whose answer is the first record.
 const FIRST_RECORD: Question = Question::Time(Timestamp(0));
+const UNCONFIRMED_TIME: &str = "the broker has found no record for a time, and reports no largest timestamp to confirm that. \
+    If timestamps are out of order and records were removed, the period may lack records";
 
 /// How long a caller waits for a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,14 +171,7 @@ impl Shared {
         let is_contradicted = match self.ask(partition, Question::Largest, Patience::Full) {
             Ok(Some((_, largest))) => largest >= time,
             // Brokers tell no largest timestamp before Kafka 3.0, or while its record is not replicated.
-            // Then any sign of a deletion or a compaction has to do.
-            _ => match self.ask(partition, FIRST_RECORD, Patience::Full) {
-                Ok(Some((offset, first))) => {
-                    let state = partition.state.lock();
-                    first >= time || offset != state.offsets().start || state.compaction.sighting.is_some()
-                }
-                Ok(None) | Err(_) => true,
-            },
+            _ => self.has_sign_of_record(partition, time),
         };
         // A record may also have arrived between the two answers.
         if is_contradicted {
@@ -183,6 +179,32 @@ impl Shared {
         } else {
             Ok(Some(None))
         }
+    }
+
+    /// Whether the first or the last batch of a log suggests a record that is as new as `time`. Warns if they prove nothing.
+    fn has_sign_of_record(self: &Arc<Self>, partition: &Arc<ClusterPartition>, time: Timestamp) -> bool {
+        let Ok(Some((first, first_time))) = self.ask(partition, FIRST_RECORD, Patience::Full) else {
+            return true;
+        };
+        let (offsets, has_gap) = {
+            let state = partition.state.lock();
+            (state.offsets(), state.compaction.sighting.is_some())
+        };
+        if first_time >= time || first != offsets.start || has_gap {
+            return true;
+        }
+        let (name, may_compact) = (&partition.info.name, partition.topic.may_compact(&self.cluster));
+        let last_time = || time_of_batch(&self.cluster, name, offsets.end.plus(-1));
+        if may_compact && last_time().is_none_or(|last_time| last_time >= time) {
+            return true;
+        }
+        if may_compact || offsets.start > Offset(0) {
+            partition
+                .topic
+                .unconfirmed_time
+                .call_once(|| tracing::warn!("{}: {UNCONFIRMED_TIME}", name.topic));
+        }
+        false
     }
 
     fn wait_for_answer(

@@ -2,8 +2,8 @@
 //! cluster doesn't delay look-ups.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
@@ -126,6 +126,8 @@ pub(super) struct ClusterTopic {
     policy: Mutex<Option<Policy>>,
     /// The partition that a broker was asked about last, or `None` for all of them, and when.
     last_question: Mutex<Option<(Option<PartitionId>, Instant)>>,
+    /// Limits the warning about a search by time to one for the topic.
+    pub(super) unconfirmed_time: Once,
 }
 
 /// The configuration of a topic's compaction.
@@ -152,6 +154,7 @@ impl ClusterTopic {
             batch_bytes: AtomicU64::new(0),
             policy: Mutex::default(),
             last_question: Mutex::default(),
+            unconfirmed_time: Once::new(),
         }
     }
 

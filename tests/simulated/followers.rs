@@ -212,16 +212,21 @@ fn followers_of_a_directory_go_on_through_compaction() {
     }
 }
 
+fn larger_than_a_pipe() -> Growing {
+    let mut log = Growing::new();
+    while std::fs::metadata(log.segment(0)).unwrap().len() < 4 << 20 {
+        log.append(10);
+    }
+    log.roll();
+    log.append(1);
+    log
+}
+
 /// The program's output fills a pipe, so it stands within a record when the cleaner comes.
 #[test]
 fn tail_by_name_goes_on_when_the_cleaner_comes_between_two_of_its_reads() {
     for path in ["t/0/log.jsonl", "t/all/log.jsonl"] {
-        let mut log = Growing::new();
-        while std::fs::metadata(log.segment(0)).unwrap().len() < 4 << 20 {
-            log.append(10);
-        }
-        log.roll();
-        log.append(1);
+        let log = larger_than_a_pipe();
         let Some(mounted) = Mounted::new(log.data()) else { return };
         let directory = tempfile::tempdir().unwrap();
         let script = format!("exec timeout 120 tail -n +1 -F -s 0.1 {} 2> err", mounted.path(path).display());
@@ -238,4 +243,22 @@ fn tail_by_name_goes_on_when_the_cleaner_comes_between_two_of_its_reads() {
         tail.wait().unwrap();
         assert!(printed == Vec::from_iter(1..log.end()), "{path}: {:?}: {}", printed.last(), mounted.log());
     }
+}
+
+#[test]
+fn the_mount_warns_when_tail_repeats_the_header_row() {
+    let log = larger_than_a_pipe();
+    let Some(mounted) = Mounted::new(log.data()) else { return };
+    let directory = tempfile::tempdir().unwrap();
+    let script =
+        format!("exec timeout 60 tail -n +1 -F -s 0.1 {} 2> err", mounted.path("t/0/log.csv").display());
+    let mut tail = sh(directory.path(), &script).stdout(Stdio::piped()).spawn().unwrap();
+    let mut rows = BufReader::new(tail.stdout.take().unwrap()).split(b'\n').map(Result::unwrap);
+    let header = rows.next().unwrap();
+    clean(&log.segment(0));
+    std::fs::read(mounted.path("t/0/tail-1")).unwrap();
+    assert!(rows.any(|row| row == header));
+    assert!(mounted.log().contains("prints its header row again"), "{}", mounted.log());
+    drop(rows);
+    tail.wait().unwrap();
 }

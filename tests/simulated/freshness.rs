@@ -7,7 +7,7 @@ use crate::common::batches::Plan;
 use crate::common::clock::outlast;
 use crate::common::mounted::Mounted;
 use crate::common::process::Run;
-use crate::common::script::sh;
+use crate::common::script::{bash, sh};
 use crate::common::shown::{offsets, read_offsets};
 use crate::common::simulated::{Log, SimulatedCluster, record};
 
@@ -207,13 +207,18 @@ fn tail_names_the_outage_as_its_cause() {
 
 #[test]
 fn a_period_has_the_records_that_the_brokers_search_misses() {
-    let removals: [fn(&mut Log); 2] =
-        [|log| log.delete_before(5), |log| log.compact(|record| record.offset < 5)];
-    for remove in removals {
+    let removals: [fn(&mut Log); 3] = [
+        |log| log.delete_before(5),
+        |log| log.compact(|record| record.offset < 5),
+        |log| log.compact(|record| (1..5).contains(&record.offset)),
+    ];
+    for (remove, hides_largest_time) in removals.into_iter().flat_map(|one| [(one, false), (one, true)]) {
         let cluster = SimulatedCluster::start(2, 0);
         cluster.fill(0, 0..10, 0);
         cluster.with(|state| {
             remove(&mut state.logs[0]);
+            state.configs = vec![("cleanup.policy", "compact".to_owned())];
+            state.logs[0].hides_largest_time = hides_largest_time;
             state.logs[0].emptied_until = Some(record(0, 4, 0).timestamp);
         });
         let from = record(0, 3, 0).timestamp;
@@ -222,6 +227,24 @@ fn a_period_has_the_records_that_the_brokers_search_misses() {
             let path = format!("t/{partition}/by-time/{from}...jsonl");
             assert_eq!(read_offsets(&open(&cluster, cache.path()), &path), [5, 6, 7, 8, 9], "{path}");
         }
+    }
+}
+
+#[test]
+fn an_empty_period_that_the_broker_does_not_confirm_comes_with_a_warning() {
+    for (policy, warnings) in [("compact", 1), ("delete", 0)] {
+        let (cluster, directory) = (SimulatedCluster::start(2, 0), tempfile::tempdir().unwrap());
+        for partition in 0..2 {
+            cluster.fill(partition, 0..10, 0);
+        }
+        cluster.with(|state| {
+            state.configs = vec![("cleanup.policy", policy.to_owned())];
+            state.logs.iter_mut().for_each(|log| log.hides_largest_time = true);
+        });
+        let script = format!("topicfs cat {} t/all/by-time/2099...jsonl", cluster.spec());
+        let (code, output, said) = bash(directory.path(), &script);
+        assert_eq!((code, output.len()), (0, 0), "{said}");
+        assert_eq!(said.matches("no largest timestamp").count(), warnings, "{said}");
     }
 }
 

@@ -178,6 +178,33 @@ fn a_cached_record_is_not_committed_by_the_next_marker_when_its_own_is_gone() {
 }
 
 #[test]
+fn an_open_file_does_not_take_a_deleted_transaction_for_aborted() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    cluster.with(|state| {
+        state.logs[0].append(vec![keyed(0, "a")]);
+        state.logs[0].append_batch(in_transaction(keyed(1, "b")));
+        state.logs[0].open_from = Some(1);
+    });
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1]);
+    let mut reader = File::open(mounted.path("t/0@committed/log.jsonl")).unwrap();
+    assert_eq!(offsets(read_to_string(&mut reader).unwrap()), [0]);
+    cluster.with(|state| {
+        let log = &mut state.logs[0];
+        log.append_batch(Plan::marker(2, 7, true));
+        log.append(vec![keyed(4, "c")]);
+        log.open_from = None;
+        log.delete_before(2);
+    });
+    outlast(PROMISED_AGE);
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [4]);
+    match read_to_string(&mut reader) {
+        Ok(later) => assert_eq!(offsets(later), [1, 4]),
+        Err(error) => assert_eq!(error.raw_os_error(), Some(libc::ESTALE)),
+    }
+}
+
+#[test]
 fn a_lost_marker_is_not_forgotten_when_another_leader_shows_an_earlier_gap() {
     let cluster = SimulatedCluster::start(1, 0);
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };

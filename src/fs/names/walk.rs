@@ -31,7 +31,7 @@ use crate::threads::progress::Total;
 use crate::units::Offset;
 use crate::units::TopicPartition;
 use crate::view::files::ahead::Reader;
-use crate::view::files::place::LogChange;
+use crate::view::files::place::{LogChange, PlaceInLog};
 use crate::view::files::record_file::remaining::{Expiry, Printed, Remaining};
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
@@ -279,7 +279,12 @@ impl Fs {
         let file = FollowFile::open_at(&self.call(), node, follow, &places, counts, Arc::default());
         // After a truncation, the offsets may stand for other records. The file reports that.
         let is_continuous = self.call().change_at(&places).ok()? != LogChange::Rewritten;
-        file.ok().filter(|_| is_continuous).map(|file| Content::Follow(Arc::new(file)))
+        // The stream would begin behind records that retention has deleted. The file still has them, or fails.
+        let is_kept =
+            |place: &PlaceInLog| place.partition.log_start().is_ok_and(|start| start <= place.offset);
+        file.ok()
+            .filter(|_| is_continuous && places.iter().all(is_kept))
+            .map(|file| Content::Follow(Arc::new(file)))
     }
 
     /// Returns the node for `name` in the directory `parent`.
@@ -409,4 +414,29 @@ pub(crate) fn are_apart(files: &[ExistingPath], later: &[String]) -> bool {
 
 fn components(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|name| !name.is_empty() && *name != ".")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fs::options::Options;
+    use crate::storage::files::wait_until_settled;
+
+    #[test]
+    fn a_follower_stays_with_its_file_when_retention_has_passed_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let partition = directory.path().join("t-0");
+        let segment = |base: i64| partition.join(format!("{base:020}.log"));
+        std::fs::create_dir(&partition).unwrap();
+        std::fs::write(segment(0), "").unwrap();
+        let fs = Fs::open(directory.path().to_str().unwrap(), Options::default(), String::new()).unwrap();
+        let node = fs.resolve("t/0/log").unwrap();
+        let content = fs.content(0, &node).unwrap();
+        fs.read_content(&content, 0, 1, &mut Vec::new()).unwrap();
+        assert!(fs.follow_after(&node, &content, 0).is_some());
+        std::fs::write(segment(5), "").unwrap();
+        std::fs::remove_file(segment(0)).unwrap();
+        wait_until_settled(&partition);
+        assert!(fs.follow_after(&node, &content, 0).is_none());
+    }
 }

@@ -232,6 +232,11 @@ pub(crate) fn report_change(
             "{path} has become another file, so `tail -F` (pid {caller}) prints it from its start, and will print records again if it has them; `cat follow` never does"
         );
     };
+    if node.format().is_some_and(|format| !format.header().is_empty()) {
+        tracing::warn!(
+            "{path} has become another file, so `tail -F` (pid {caller}) prints its header row again"
+        );
+    }
     for (place, start) in places.iter().zip(starts).filter(|(place, start)| place.offset < start.offset) {
         let (partition, from, to) = (&place.partition.name, place.offset, start.offset);
         tracing::warn!(

@@ -154,6 +154,7 @@ fn hide_cleaned(
     };
     for txn in &open {
         if gone.contains(txn.first.0.cast_unsigned()) && is_gone(txn)? {
+            check_not_expired(partition, segment, txn)?;
             let OpenTxn { producer, epoch, since: timestamp, .. } = *txn;
             let abort =
                 TxnEvent { kind: TxnEventKind::Abort, producer, epoch, offset: end.plus(-1), timestamp };
@@ -164,6 +165,22 @@ fn hide_cleaned(
                 tracing::warn!("{}: {MIXED}", partition.name);
             }
         }
+    }
+    Ok(())
+}
+
+/// Fails if retention has deleted the records of a transaction, since they may have been committed. New readers need a segment that
+/// reaches beyond the log start, so that one only causes a warning.
+fn check_not_expired(partition: &Partition, segment: &Segment, txn: &OpenTxn) -> Result<(), LogError> {
+    let (start, first) = (partition.log_start()?, txn.first);
+    if segment.next_segment_offset() <= start {
+        return Err(segment.stale());
+    }
+    if first < start {
+        tracing::warn!(
+            "{}: the transaction at offset {first} was deleted before its marker was read. Readers that began earlier don't get its records",
+            partition.name
+        );
     }
     Ok(())
 }

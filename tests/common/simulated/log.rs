@@ -17,6 +17,8 @@ pub struct Log {
     pub open_from: Option<i64>,
     /// The largest timestamp of a first segment that has no record left. Kafka searches only this segment for a time up to it.
     pub emptied_until: Option<i64>,
+    /// The broker reports no largest timestamp, as while its record is not replicated.
+    pub hides_largest_time: bool,
     pub(super) batches: Vec<Batch>,
     /// Whether compaction has ever removed a record.
     pub(super) has_gaps: bool,
@@ -61,6 +63,7 @@ impl Log {
             epoch: 0,
             open_from: None,
             emptied_until: None,
+            hides_largest_time: false,
             batches,
             has_gaps: false,
             former,
@@ -191,6 +194,7 @@ impl Log {
         let found = match timestamp {
             -1 => Some((self.end, -1, self.epoch)),
             -2 => return Ok((self.start, -1, self.epochs[0].0)),
+            -3 if self.hides_largest_time => None,
             -3 => records.min_by_key(|(_, time, _)| -time),
             _ if self.emptied_until.is_some_and(|until| timestamp <= until) => None,
             _ => records.find(|(_, time, _)| *time >= timestamp),
