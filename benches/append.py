@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how fast lines are appended, and compares it with the hardware's limits and with other tools.
 
-  benches/append.py DIR [ROUNDS [MB]]
+  benches/append.py [--cluster] DIR [ROUNDS [MB]]
 
 DIR must be on a real disk and should be empty. The commands run ROUNDS times (default 5), alternately. The script prints medians and ratios for:
 
@@ -11,11 +11,12 @@ DIR must be on a real disk and should be empty. The commands run ROUNDS times (d
 * `cat FILE > append`, and the same with the first file system
 * 200,000 lines of 101 bytes, one per write, and the same with the first file system
 * 300 lines with an fsync after each, and the same with the first file system and with a plain file in DIR
-* `topicfs append` of the first file. For comparison, `kcat -P` and kafka-producer-perf-test send as many records to a broker on this machine (broker.sh).
-  KAFKA=0 skips these two.
+* `topicfs append` of the first file
+
+With --cluster, it writes to a broker on this machine instead, and compares with `kcat -P`: see append_to_cluster.py. PORT is the first of four ports.
 
 TOPICFS is the topicfs program (default `topicfs` in PATH). NULL_FUSE is the example null_fuse (default target/release/examples/null_fuse).
-Needs root or fusermount3, kcat and a JDK.
+Needs root or fusermount3, and for --cluster kcat and a JDK.
 """
 
 import os
@@ -24,19 +25,26 @@ import statistics
 import subprocess
 import sys
 import time
+from pathlib import Path
+
+import append_to_cluster
 
 here = os.path.dirname(os.path.abspath(__file__))
 topicfs = os.environ.get("TOPICFS", "topicfs")
 null_fuse = os.environ.get("NULL_FUSE", os.path.join(here, "../target/release/examples/null_fuse"))
-broker = os.path.join(here, "broker.sh")
-boot = "127.0.0.1:" + os.environ.get("PORT", "29392")
 LINES, LINE, SMALL = 200_000, 1024, 101
 
 
 def main():
+    is_cluster = sys.argv[1] == "--cluster"
+    if is_cluster:
+        del sys.argv[1]
     directory = os.path.abspath(sys.argv[1])
     rounds, megabytes = (list(map(int, sys.argv[2:4])) + [5, 1024][len(sys.argv[2:4]):])
     os.makedirs(directory, exist_ok=True)
+    if is_cluster:
+        append_to_cluster.compare(Path(directory), rounds, megabytes)
+        return
     lines = os.path.join(directory, "lines")
     count = megabytes * 1024
     make(lines, count, LINE)
@@ -44,11 +52,11 @@ def main():
     make(small, LINES, SMALL)
     done = {}
     for _ in range(rounds):
-        for name, work in works(directory, lines, small, count):
+        for name, work in works(directory, lines, small):
             seconds = work()
             if seconds is not None:
                 done.setdefault(name, []).append(seconds)
-    report(done, megabytes, count)
+    report(done, megabytes)
 
 
 def make(path, count, size):
@@ -58,7 +66,7 @@ def make(path, count, size):
             out.write(line(number))
 
 
-def works(directory, lines, small, count):
+def works(directory, lines, small):
     """The measurements, in the order in which they run: each has a name and a function that returns seconds."""
     through = {
         "128 KiB": lambda to: run(["dd", f"if={lines}", f"of={to}", "bs=128K", "conv=notrunc", "status=none"]),
@@ -75,11 +83,6 @@ def works(directory, lines, small, count):
         elif name != "line a write":
             yield f"{name}: framed", lambda work=work: nulled(directory, "framed", work)
     yield "topicfs append", lambda: appended(directory, lines)
-    if os.environ.get("KAFKA") != "0":
-        yield "kcat -P", lambda: produced(directory, ["kcat", "-P", "-b", boot, "-t", "bench", "-p", "0", "-l", lines])
-        perf = ["org.apache.kafka.tools.ProducerPerformance", "--topic", "bench", "--num-records", str(count), "--record-size", str(LINE - 1),
-                "--throughput", "-1", "--producer-props", f"bootstrap.servers={boot}"]
-        yield "producer-perf-test", lambda: produced(directory, [broker, "java"] + perf)
 
 
 def run(words, **more):
@@ -138,19 +141,7 @@ def appended(directory, lines):
         return run([topicfs, "append", "--create", data, "t/0"], stdin=stdin)
 
 
-def produced(directory, words):
-    kafka = os.path.join(directory, "kafka")
-    fresh(kafka)
-    subprocess.run([broker, "start", kafka], check=True, env=dict(os.environ, EXTRA="auto.create.topics.enable=true"))
-    try:
-        # Create the topic and warm the broker up.
-        subprocess.run(["sh", "-c", f"head -n 20000 {os.path.join(directory, 'small')} | kcat -P -b {boot} -t bench -p 0"], check=True)
-        return run(words)
-    finally:
-        subprocess.run([broker, "stop", kafka])
-
-
-def report(done, megabytes, count):
+def report(done, megabytes):
     print(f"| what | median s | least s | MB/s or per s |\n|---|---|---|---|")
     medians = {name: statistics.median(seconds) for name, seconds in done.items()}
     for name, seconds in done.items():
@@ -169,9 +160,6 @@ def report(done, megabytes, count):
               + (f", {framed / medians[name + ': append']:.2f} of the one that frames" if framed else ""))
     for rival in ("plain file", "null"):
         print(f"fsync a line: {medians[f'fsync a line: {rival}'] / medians['fsync a line: append']:.2f} of a {rival}")
-    for rival in ("kcat -P", "producer-perf-test"):
-        if rival in medians:
-            print(f"topicfs append: {medians[rival] / medians['topicfs append']:.1f} times {rival}")
 
 
 main()

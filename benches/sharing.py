@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Runs many readers and followers at once while a real broker changes and fails, and judges each answer by the producers' own log.
+"""Runs many readers, followers and writers at once while a real broker changes and fails, and judges each answer by the producers' own log.
 
   benches/sharing.py [DIR]
 
 The programs use mounts and commands that share one cache: near, at 40 ms, and on the broker's data directory. team/judge.py has the laws. Each breach is
-printed at once, and a summary follows. The exit code is 1 after a breach, and 2 if the run itself has failed.
+printed at once, and a summary follows. The writers have mounts of their own, and team/writers.py judges them at the end. The exit code is 1 after a breach, and 2 if the run itself has failed.
 
 DIR must be new, and keeps the logs of the mounts and the broker, and the output of each program with a breach. By default, a temporary directory is used
 and deleted. Environment variables:
@@ -20,11 +20,13 @@ It needs the package confluent-kafka, and GNU's cat, cp, tail and wc.
 """
 
 import contextlib
+import dataclasses
 import functools
 import os
 import queue
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import threading
@@ -45,12 +47,14 @@ from team.routes import Kind, Route
 from team.source import (
     BOOT,
     PORT,
+    WRITTEN_TOPIC,
     Application,
     Broker,
     cause_outages,
     delete_records,
     wait_until,
 )
+from team.writers import Writer, judge_writers, keep_writing
 
 SECONDS = float(os.environ.get("TOPICFS_SHARING_SECONDS", "3600"))
 SEED = os.environ.get("TOPICFS_SHARING_SEED", "1")
@@ -58,6 +62,7 @@ RATE = float(os.environ.get("TOPICFS_SHARING_RATE", "10"))
 ROUTES = [Kind(name) for name in os.environ.get("TOPICFS_SHARING_ROUTES", "near,far,directory").split(",")]
 READERS = 16
 FOLLOWERS = 24
+WRITERS = 8
 ROUND_TRIP_S = 0.04
 PROXY_PORT = PORT + 2
 # Longer outages make reads fail. It is twice the time after which the observer takes a slow broker for one that is down.
@@ -110,6 +115,20 @@ def has_stable_records(ledger: Ledger) -> bool:
         return all(len({record.partition for record in log.live if record.stable_at != NEVER}) == PARTITIONS for log in ledger.logs.values())
 
 
+def for_writing(route: Route) -> list[Route]:
+    """Returns a route with `write_behind`, and one without. Nobody may write to a running broker's directory, so each gets another one."""
+
+    def with_options(suffix: str, *options: str) -> Route:
+        own = dataclasses.replace(route, options=[*route.options, "append", "partitioner=murmur2", *options], suffix=suffix)
+        if route.kind == Kind.DIRECTORY:
+            own.source = f"{own.point}-data"
+            Path(own.source).mkdir()
+            subprocess.run(own.command("append", "--create", "--partitions", str(PARTITIONS), path=WRITTEN_TOPIC), input=b"", capture_output=True, check=True)
+        return own
+
+    return [with_options("-writing"), with_options("-behind", "write_behind")]
+
+
 def run(directory: Path) -> int:
     program = os.environ.get("TOPICFS", "topicfs")
     shutil.copy(shutil.which(program) or program, directory / "topicfs")
@@ -123,7 +142,10 @@ def run(directory: Path) -> int:
         Route(Kind.DIRECTORY, directory, str(broker.directory / "data"), []),
     ]
     routes = [route for route in all_routes if route.kind in ROUTES]
-    report = Report(ledger, routes)
+    writing_routes = [own for route in routes for own in for_writing(route)]
+    report = Report(ledger, routes + writing_routes)
+    ended_writers: list[Writer] = []
+    writers = [functools.partial(keep_writing, writing_routes, ended_writers, f"{SEED} writer {number}") for number in range(WRITERS)]
     answers: queue.SimpleQueue[Answer] = queue.SimpleQueue()
     interval_s = READERS / RATE if RATE else 0
     readers = [functools.partial(keep_reading, ledger, routes, interval_s, answers.put, f"{SEED} reader {number}") for number in range(READERS)]
@@ -136,17 +158,23 @@ def run(directory: Path) -> int:
         stack.enter_context(broker.running())
         stack.enter_context(running(functools.partial(keep_observing, ledger), deletions, *(application.run for application in applications)))
         wait_until("each partition has records", lambda: failed.is_set() or has_stable_records(ledger))
-        for route in routes:
+        for route in routes + writing_routes:
             stack.enter_context(route.mounted())
         print(f"Seed {SEED}, {SECONDS:g} s from {time.strftime('%H:%M:%S', time.gmtime())} UTC, in {directory}", flush=True)
         stack.callback(report.print_summary)
         stack.enter_context(running(functools.partial(keep_judging, ledger, answers, report), report.watch_memory))
-        with running(outages, *readers, *followers):
+        with running(outages, *readers, *followers, *writers):
             failed.wait(SECONDS)
+        for route in writing_routes:
+            route.sync()
+
+    own_directories = [Path(route.source) for route in writing_routes if route.kind == Kind.DIRECTORY]
+    written_breaches = judge_writers(ledger, ended_writers, [broker.directory / "data", *own_directories])
+    print(f"{len(written_breaches)} breaches of the writers' laws", *written_breaches[:50], sep="\n    ")
 
     if SECONDS >= FULL_RUN_S and (lacking := [event for event in EVENTS if not ledger.events[event]]):
         raise RuntimeError(f"the run had no {', no '.join(lacking)}")
-    return 2 if failed.is_set() else 1 if report.breaches else 0
+    return 2 if failed.is_set() else 1 if report.breaches or written_breaches else 0
 
 
 def main() -> int:

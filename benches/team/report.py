@@ -22,7 +22,7 @@ class Report:
         # For each law and kind, how often each program has met it.
         self.breaches: defaultdict[str, Counter[str]] = defaultdict(Counter)
         self.allowed: Counter[str] = Counter()
-        self.memory_mib: dict[str, list[float]] = {f"{route.kind.value} {figure}": [] for route in routes for figure in FIGURES}
+        self.memory_mib: dict[str, list[float]] = {f"{route.point.name} {figure}": [] for route in routes for figure in FIGURES}
 
     def add(self, answer: Answer, findings: list[Finding]) -> None:
         place = f"{answer.route.kind.value} {'command' if answer.is_command else 'mount'}"
@@ -54,7 +54,7 @@ class Report:
         while not stop.wait(60):
             for route in self.routes:
                 for figure in FIGURES:
-                    self.memory_mib[f"{route.kind.value} {figure}"].append(route.memory_mib(figure))
+                    self.memory_mib[f"{route.point.name} {figure}"].append(route.memory_mib(figure))
 
     def print_summary(self) -> None:
         print(f"\nThe source: {_listed(self.ledger.events)}")
@@ -68,13 +68,13 @@ class Report:
         self._print_memory()
 
     def _print_memory(self) -> None:
-        print("\nMemory of the mounts in MiB\n minute", *(f"{name:>18}" for name in self.memory_mib))
+        print("\nMemory of the mounts in MiB\n minute", *(f"{name:>24}" for name in self.memory_mib))
         rows = list(zip(*self.memory_mib.values()))
         for minute, row in enumerate(rows, 1):
-            print(f"{minute:7}", *(f"{size:18.1f}" for size in row))
+            print(f"{minute:7}", *(f"{size:24.1f}" for size in row))
         if len(second_half := rows[len(rows) // 2 :]) >= 2:
             slopes = [statistics.linear_regression(range(len(sizes)), sizes).slope for sizes in zip(*second_half)]
-            print("  slope", *(f"{slope:+18.3f}" for slope in slopes), " MiB a minute in the second half")
+            print("  slope", *(f"{slope:+24.3f}" for slope in slopes), " MiB a minute in the second half")
 
 
 def _listed(counts: Counter[str], most: int | None = None) -> str:

@@ -26,17 +26,19 @@ class Route:
     directory: Path
     source: str
     options: list[str]
+    # Tells the mounts for writing from the others.
+    suffix: str = ""
     pid: int = 0
     # The files of the mount that followers have open.
     followed: list[str] = dataclasses.field(default_factory=list)
 
     @property
     def point(self) -> Path:
-        return self.directory / self.kind.value
+        return self.directory / f"{self.kind.value}{self.suffix}"
 
     @property
     def log(self) -> Path:
-        return self.directory / f"{self.kind.value}.log"
+        return self.point.with_suffix(".log")
 
     def command(self, *words: str, path: str) -> list[str]:
         options = [f"cache_dir={self.directory / 'cache'}", f"tail_records={TAIL_RECORDS}", *self.options]
@@ -54,9 +56,14 @@ class Route:
                 raise RuntimeError(self.log.read_text())
             yield
         finally:
-            subprocess.run([self.directory / "topicfs", "umount", "--lazy", self.point], check=False, timeout=PATIENCE_S)
+            # It would list the records of all killed writers, which the mount's log has too.
+            subprocess.run([self.directory / "topicfs", "umount", "--lazy", self.point], check=False, timeout=PATIENCE_S, stderr=subprocess.DEVNULL)
             server.kill()
             server.wait()
+
+    def sync(self) -> None:
+        """Waits for all queued records. The status would only say that writers were killed."""
+        subprocess.run(["sync", self.point], check=False, timeout=PATIENCE_S, stderr=subprocess.DEVNULL)
 
     def log_since(self, position: int) -> list[str]:
         with self.log.open("rb") as log:

@@ -30,6 +30,8 @@ CLIENT: dict[str, str | int | float | bool] = {"bootstrap.servers": BOOT, "recon
 PATIENCE_S = 240
 # Of each partition. The later keys are written rarely.
 KEYS = 40
+# The topic that programs write to through mounts.
+WRITTEN_TOPIC = "written"
 PROPERTIES = """\
 log.initial.task.delay.ms=100
 log.retention.check.interval.ms=500
@@ -67,6 +69,7 @@ class Broker:
             self._run("start")
             admin = AdminClient(CLIENT)
             topics = [NewTopic(topic.value, PARTITIONS, 1, config=config) for topic, config in CONFIGS.items()]
+            topics.append(NewTopic(WRITTEN_TOPIC, PARTITIONS, 1))
             for created in admin.create_topics(topics, request_timeout=PATIENCE_S).values():
                 created.result()
             del admin

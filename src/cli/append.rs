@@ -5,10 +5,11 @@ use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, bail};
+use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::args::AppendArgs;
@@ -60,6 +61,7 @@ struct Input {
 /// # Errors
 /// If the command can't run, or at the first invalid line. The message says which lines are appended.
 pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
+    crate::mount::sys::keep_large_buffers();
     let (source, config) = args.options.load_for(&args.source)?;
     let target = Target::parse(&args.partition)?;
     let format = input_format(args, &target)?;
@@ -333,7 +335,7 @@ fn append_all(writer: &mut LineWriter, inputs: &[Input], piece_len: usize) -> an
     let step =
         Step::begin("appending", Total::Bytes(inputs.iter().map(len).sum::<Option<u64>>().unwrap_or(0)));
     let begun = Instant::now();
-    let (mut piece, mut bytes) = (vec![0; piece_len], 0_u64);
+    let mut bytes = 0_u64;
     for Input { file, label } in inputs {
         if file.is_terminal() {
             eprintln!("topicfs: reading lines from the terminal; press Ctrl-D to finish");
@@ -343,7 +345,7 @@ fn append_all(writer: &mut LineWriter, inputs: &[Input], piece_len: usize) -> an
             bytes += len as u64;
             step.advance_to(bytes);
         };
-        append_file(writer, file, &mut piece, advance).map_err(|error| anyhow!("{label}{error}"))?;
+        append_file(writer, file, piece_len, advance).map_err(|error| anyhow!("{label}{error}"))?;
     }
     writer.sink().flush()?;
     let (records, seconds) = (writer.records(), begun.elapsed().as_secs_f64());
@@ -360,42 +362,62 @@ fn append_all(writer: &mut LineWriter, inputs: &[Input], piece_len: usize) -> an
 fn append_file(
     writer: &mut LineWriter,
     file: &File,
-    piece: &mut [u8],
+    piece_len: usize,
     mut advance: impl FnMut(usize),
 ) -> anyhow::Result<()> {
     writer.begin_file();
+    let unreadable =
+        |writer: &LineWriter, error: io::Error| stopped(writer, &format!("can't read the input: {error}"));
+    let pieces = read_ahead(file, piece_len).map_err(|error| unreadable(writer, error))?;
     let mut has_more = true;
     while has_more {
-        let (len, read) = collect(file, piece);
-        let mut rest = piece.get(..len).unwrap_or_default();
+        let (piece, read) = pieces.recv()?;
+        let mut rest = piece.as_slice();
         while !rest.is_empty() {
             let written = writer.write(rest, now());
             rest = rest.split_at(written.bytes).1;
             warn(writer);
             written.refused.map_or(Ok(()), |error| Err(refused(writer, &error)))?;
         }
-        has_more = read.map_err(|error| stopped(writer, &format!("can't read the input: {error}")))?;
+        has_more = read.map_err(|error| unreadable(writer, error))?;
         writer.sink().begin_sync();
-        advance(len);
+        advance(piece.len());
+    }
+    // ^C also ends the program that writes to our pipe, so the input may end within a line.
+    if writer.has_unfinished() && own::is_interrupted() {
+        return Err(stopped(writer, &"a signal has ended the input within this record"));
     }
     writer.end_record(now()).map_err(|error| refused(writer, &error))?;
     warn(writer);
     Ok(())
 }
 
-/// Reads input into `piece`. Returns the number of bytes, and whether more may follow.
-fn collect(input: &File, piece: &mut [u8]) -> (usize, io::Result<bool>) {
-    let (mut len, mut begun) = (0, None);
-    loop {
-        match rustix::io::read(input, piece.split_at_mut(len).1) {
-            Ok(0) => return (len, Ok(false)),
-            Ok(read) => len += read,
-            Err(rustix::io::Errno::INTR) => continue,
-            Err(error) => return (len, Err(error.into())),
+/// Reads the next piece while the last one is stored. Each piece comes with the result of [`collect`].
+fn read_ahead(input: &File, piece_len: usize) -> io::Result<mpsc::Receiver<(Vec<u8>, io::Result<bool>)>> {
+    let (input, (sender, pieces)) = (input.try_clone()?, mpsc::sync_channel(0));
+    let read_all = move || {
+        let mut has_more = true;
+        while has_more {
+            let mut piece = Vec::with_capacity(piece_len);
+            let read = collect(&input, &mut piece);
+            has_more = matches!(read, Ok(true));
+            has_more &= sender.send((piece, read)).is_ok();
         }
-        let is_due = len == piece.len() || begun.get_or_insert_with(Instant::now).elapsed() >= MAX_COLLECTING;
+    };
+    std::thread::Builder::new().name("input".to_owned()).spawn(read_all).map(|_| pieces)
+}
+
+/// Reads input into the capacity of `piece`. Returns whether more may follow.
+fn collect(input: &File, piece: &mut Vec<u8>) -> io::Result<bool> {
+    let mut begun = None;
+    loop {
+        if rustix::io::retry_on_intr(|| rustix::io::read(input, spare_capacity(piece)))? == 0 {
+            return Ok(false);
+        }
+        let is_due = piece.len() == piece.capacity()
+            || begun.get_or_insert_with(Instant::now).elapsed() >= MAX_COLLECTING;
         if is_due || poll(&mut [PollFd::new(input, PollFlags::IN)], Some(&LINGER)) != Ok(1) {
-            return (len, Ok(true));
+            return Ok(true);
         }
     }
 }

@@ -258,7 +258,12 @@ fn stop_while_open(fs: &Arc<Fs>) {
     const TIMEOUT: Duration = Duration::from_secs(5);
     let (closing, (sender, closed)) = (fs.clone(), mpsc::channel());
     std::thread::spawn(move || sender.send(closing.stop_writing_while_open()));
-    if !closed.recv_timeout(TIMEOUT).is_ok_and(|closed| is_all_stored(fs, &closed)) {
+    let closed = closed.recv_timeout(TIMEOUT).inspect_err(|_| {
+        tracing::error!(
+            "the source doesn't answer, so records that were queued or under way may not be stored"
+        );
+    });
+    if !closed.is_ok_and(|closed| is_all_stored(fs, &closed)) {
         own::close_all();
         std::process::exit(COULD_NOT_RUN.into());
     }

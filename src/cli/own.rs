@@ -2,10 +2,11 @@
 //! live cluster, which has no directories.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail};
+use rustix::event::Timespec;
 
 use crate::client::Settings;
 use crate::config::Config;
@@ -29,6 +30,9 @@ use crate::write::upkeep::destination;
 
 /// How long closing logs may take: longer than a disk needs to write its cache.
 const CLOSING_TIME: Duration = Duration::from_secs(60);
+
+/// The signals that wait until the data directories are closed.
+static HANDLED_SIGNALS: OnceLock<SignalSet> = OnceLock::new();
 
 /// The configs of the topics in a SOURCE: the user's options take precedence over the cluster's metadata.
 pub(super) struct Configs<'a> {
@@ -230,11 +234,21 @@ pub(super) fn lock_with(
     open_all(source, config, make_room)
 }
 
+/// Whether a signal has arrived that will end the process once its logs are closed.
+pub(super) fn is_interrupted() -> bool {
+    HANDLED_SIGNALS.get().is_some_and(|signals| signals.is_pending_within(Some(&Timespec::default())))
+}
+
 fn close_on_signals() -> anyhow::Result<()> {
     let signals = SignalSet::block(&sys::ending_signals()).context("blocking signals")?;
+    let _ = HANDLED_SIGNALS.set(signals);
     let close = move || {
+        // The signal stays pending until the logs are closed, see `is_interrupted`.
+        let is_closed = signals.is_pending_within(None).then(close_all).is_some();
         if let Some(signal) = signals.wait(None) {
-            close_all();
+            if !is_closed {
+                close_all();
+            }
             sys::end_by(signal);
         }
     };

@@ -26,6 +26,8 @@ pub struct ClientOptions {
     pub(crate) key_partitioner: Option<KeyHash>,
     /// Whether appended input that would cause a warning is refused. It holds for data directories too.
     pub(crate) is_strict: bool,
+    /// Whether a write to a cluster's append file returns before the brokers have its records.
+    pub(crate) writes_behind: bool,
     /// The name or number of the group whose members use a mount with these credentials. It holds for buckets too.
     pub(crate) shared_with: Option<String>,
     /// Whether that group may also write.

@@ -96,6 +96,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
             "omit_config",
             "append_to_open_transactions",
             "strict",
+            "write_behind",
             "partitioner",
             "partitions",
             "compression.type",

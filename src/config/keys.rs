@@ -302,6 +302,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
         of_mount!(Flag, options.client.is_strict),
     ),
     key(
+        "write_behind",
+        "writes to a cluster don't wait for the brokers; `close` and `fsync` do",
+        of_mount!(Flag, options.client.writes_behind),
+    ),
+    key(
         "allow_cluster_topics",
         "`mkdir` and `rmdir` also work in a data directory of a cluster",
         of_mount!(Flag, options.allow_cluster_topics),

@@ -16,6 +16,9 @@ use crate::format::compression::encoder::{Compression, Encoder};
 use crate::format::record::{Record, TimestampType};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
+/// For batches that were made here, or were read within the user's limits.
+const NO_LIMITS: Limits = Limits { max_batch_bytes: usize::MAX, max_decoded_bytes: i32::MAX as usize };
+
 /// A batch on its way to a log. Its checksum is only valid after [`Self::for_broker`] or [`Self::for_log`].
 #[derive(Debug, Clone)]
 pub(crate) struct NewBatch {
@@ -121,10 +124,7 @@ impl NewBatch {
     /// Divides a batch of at least two records.
     pub(crate) fn halves(&self) -> io::Result<[Self; 2]> {
         let (batch, mut decoder) = (Batch::peek(&self.bytes).map_err(io::Error::other)?, Decoder::default());
-        // The batch was made here, or was read within the user's limits.
-        let limits =
-            Limits { max_batch_bytes: usize::MAX, max_decoded_bytes: usize::try_from(i32::MAX).unwrap_or(0) };
-        let mut records = batch.records(&mut decoder, &limits).map_err(io::Error::other)?;
+        let mut records = batch.records(&mut decoder, &NO_LIMITS).map_err(io::Error::other)?;
         let mut encoder = Encoder::new(Compression { codec: batch.header.codec, level: None });
         let mut take = |count: usize| {
             let mut builder = BatchBuilder::new(Compression { codec: Codec::None, level: None });
@@ -137,4 +137,15 @@ impl NewBatch {
         };
         Ok([take(usize::try_from(self.count / 2).unwrap_or(1))?, take(usize::MAX)?])
     }
+}
+
+/// Calls `visit` with each record of a builder, which keeps them.
+pub(crate) fn for_each_record(
+    builder: &mut BatchBuilder,
+    mut visit: impl FnMut(&Record<'_>) -> io::Result<()>,
+) -> io::Result<()> {
+    let batch = Batch::peek(builder.finish(Offset(0), LeaderEpoch(-1))?).map_err(io::Error::other)?;
+    let mut decoder = Decoder::default();
+    let mut records = batch.records(&mut decoder, &NO_LIMITS).map_err(io::Error::other)?;
+    records.try_for_each(|record| visit(&record.map_err(io::Error::other)?))
 }

@@ -171,9 +171,13 @@ impl Fs {
 
     /// Makes a provisional inode for a name, without a look at the source. `None` if the look-up has to go on.
     pub(crate) fn defer_lookup(&self, parent: u64, name: &OsStr) -> Option<Attributes> {
+        let directory = self.names.inodes.get(parent).ok()?;
+        let is_dir = lookup::is_directory_name(&self.call(), &directory, &name.to_string_lossy())?;
+        self.provisional_inode(parent, name, is_dir)
+    }
+
+    pub(super) fn provisional_inode(&self, parent: u64, name: &OsStr, is_dir: bool) -> Option<Attributes> {
         let Names { inodes, deferred, .. } = &self.names;
-        let is_dir =
-            lookup::is_directory_name(&self.call(), &*inodes.get(parent).ok()?, &name.to_string_lossy())?;
         let ino = deferred.add(inodes, parent, name, is_dir)?;
         let attributes =
             Attributes { is_dir, mode: 0, ..Attributes::new(ino, None, self.started, Owner::only(0, 0)) };

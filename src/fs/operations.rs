@@ -227,8 +227,8 @@ impl Fs {
         (number, read_mode)
     }
 
-    /// Notes the thread that has opened a handle, or that writes to it. 0 stands for one in another container.
-    pub(crate) fn note_caller(&self, number: u64, thread: u32) {
+    /// Notes the thread that has opened a handle. 0 stands for one in another container.
+    fn note_caller(&self, number: u64, thread: u32) {
         let Ok(handle) = self.open_files.handles.get(number) else { return };
         if let Content::Append(file) = &handle.content {
             file.note_caller(thread);

@@ -1,13 +1,15 @@
-//! Connects the file system to fuser. Each callback is one call of [`Fs`] and a reply; `fs` decides.
+//! Connects the file system to fuser.
 //!
 //! | module | content |
 //! |---|---|
+//! | `callbacks` | turns each request of the kernel into one call of [`Fs`] and a reply |
 //! | `requests` | answers callers that are killed while their request is running |
 //! | `calls` | counts requests, logs errors, and catches panics |
 //! | `replies` | converts results to fuser's types |
 //! | `threads` | chooses the thread for a request, so that a source that hangs only affects its own readers |
 //! | `followers` | reads of `follow` that wait for records |
 //! | `exact_sizes` | makes the kernel take an exact size in place of an estimate |
+//! | `locks` | requests for file locks |
 //! | `backing` | source files that the kernel reads directly |
 //! | [`forget`], [`touch`] | notify the kernel of changes |
 //!
@@ -15,55 +17,35 @@
 //! would unmount the file system, since fuser joins its threads.
 
 mod backing;
+mod callbacks;
 mod calls;
 mod exact_sizes;
 mod followers;
 pub mod forget;
+mod locks;
 mod replies;
 mod requests;
 mod threads;
 pub mod touch;
 
-use std::ffi::OsStr;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::SystemTime;
 
-use fuser::{
-    AccessFlags, BsdFileFlags, Errno, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, InitFlags,
-    IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, PollEvents, PollFlags, PollNotifier, RenameFlags,
-    ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek,
-    ReplyOpen, ReplyPoll, ReplyStatx, ReplyWrite, ReplyXattr, Request, RequestId, StatxMask, TimeOrNow,
-    WriteFlags,
-};
+use fuser::{Errno, FileHandle, INodeNo, LockOwner, ReplyEmpty, Request};
 
-use crate::fs::attributes::caching::ReadMode;
-use crate::fs::attributes::callers::Purpose;
 use crate::fs::metrics::requests::Operation;
-use crate::fs::mounted::{Fs, Read};
-use crate::fs::open_files::handles::Entry;
+use crate::fs::mounted::Fs;
+use crate::fs::open_files::locks::{Lock, LockFamily};
 use crate::log::source::on_demand::set_caller;
 use crate::threads::allowance::Allowance;
 use backing::Backing;
 use calls::{call, count_refusal, count_request, guard};
-use exact_sizes::{ExactSizes, get_attributes};
+use exact_sizes::ExactSizes;
 use followers::Followers;
-use replies::{
-    defer_look_up, finish_look_up, look_up, look_up_again, open_flags, reply_attributes, reply_bytes,
-    reply_done, reply_seek, reply_xattr,
-};
+use locks::{Locks, lock_mode};
+use replies::finish_look_up;
 use requests::{Answer, Reply, Requests as RunningRequests};
 use threads::Threads;
-
-/// The largest write request in bytes. This is the kernel's own limit with the default of
-/// `fs.fuse.max_pages_limit`, which is 256.
-const MAX_REQUEST_BYTES: u32 = 1024 * 1024;
-
-/// How many background requests, such as read-ahead, the kernel may send before it waits for answers. The
-/// limit is high, since requests to a source that hangs stay in this queue and must not block those of other
-/// sources.
-const MAX_BACKGROUND: u16 = 1024;
 
 /// The number of threads that read requests from the kernel.
 pub fn request_threads() -> usize {
@@ -80,6 +62,7 @@ pub struct Adapter {
     followers: Arc<Followers>,
     backing: Arc<Backing>,
     exact_sizes: Option<Arc<ExactSizes>>,
+    locks: Locks,
 }
 
 impl Adapter {
@@ -96,6 +79,7 @@ impl Adapter {
             threads,
             backing: Arc::default(),
             exact_sizes: None,
+            locks: Locks::default(),
             fs,
         }
     }
@@ -147,460 +131,36 @@ impl Adapter {
         call("open", ino, || Ok(self.fs.is_append(ino))).unwrap_or(false)
     }
 
+    /// Describes a request for a lock of fcntl(2). `kind` is `F_RDLCK`, `F_WRLCK` or `F_UNLCK`.
+    fn lock(
+        &self,
+        (ino, handle): (INodeNo, FileHandle),
+        owner: LockOwner,
+        (first, last): (u64, u64),
+        kind: i32,
+        pid: u32,
+    ) -> Lock {
+        let (file, family) = (self.fs.names.shown_number(ino.0), LockFamily::Fcntl);
+        Lock { file, owner: owner.0, handle: handle.0, pid, family, mode: lock_mode(kind), first, last }
+    }
+
+    fn set_lock(&self, request: &Request, wanted: Lock, may_wait: bool, reply: ReplyEmpty) {
+        // The metrics have no operation for locks, so their errors count with the other requests that wait for programs.
+        self.locks.set(wanted, may_wait, self.running.begin(request, Operation::Poll, reply));
+    }
+
     /// Counts a refused change to a read-only file, and returns the error for it.
     fn refuse_change(&self, operation: Operation) -> Errno {
         count_refusal(operation, if self.fs.is_writable() { Errno::EPERM } else { Errno::EROFS })
     }
 }
 
-impl Filesystem for Adapter {
-    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        // Add each capability separately: the kernel would refuse a whole set if it lacks one of them.
-        for capability in [
-            InitFlags::FUSE_ASYNC_DIO,
-            InitFlags::FUSE_PARALLEL_DIROPS,
-            InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
-            // With this, the shell's `>` is a single `open`, without a separate truncation.
-            InitFlags::FUSE_ATOMIC_O_TRUNC,
-            // For source files that the kernel reads directly. The stack depth of 1 below means that they
-            // can't be on a stacked file system.
-            InitFlags::FUSE_PASSTHROUGH,
-        ] {
-            let _ = config.add_capabilities(capability);
-        }
-        let _ = config.set_max_stack_depth(1);
-        let _ = config.set_max_write(MAX_REQUEST_BYTES);
-        let _ = config.set_max_background(MAX_BACKGROUND);
-        let _ = config.set_congestion_threshold(MAX_BACKGROUND / 4 * 3);
-        Ok(())
-    }
-
-    fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        if parent == INodeNo::ROOT && ExactSizes::is_secret(name) {
-            return look_up_again(
-                &self.fs,
-                self.exact_sizes.as_ref().and_then(|sizes| sizes.get(name)),
-                reply,
-            );
-        }
-        let (name, answer) =
-            (Arc::<OsStr>::from(name), self.running.begin(request, Operation::Lookup, reply));
-        let (fs, deferred, caller) = (self.fs.clone(), name.clone(), request.pid());
-        answer.set_substitute(move |reply| defer_look_up(&fs, parent.0, &deferred, reply));
-        self.serve_begun(caller, Operation::Lookup, parent, answer, move |fs, answer| {
-            look_up(fs, caller, parent.0, &name, &answer);
-        });
-    }
-
-    fn forget(&self, _: &Request, ino: INodeNo, count: u64) {
-        count_request(Operation::Forget);
-        guard(Operation::Forget, ino, || self.fs.forget(ino.0, count));
-    }
-
-    fn getattr(&self, request: &Request, ino: INodeNo, handle: Option<FileHandle>, reply: ReplyAttr) {
-        let purpose = if handle.is_some() { Purpose::SeekFromEnd } else { Purpose::Stat };
-        let caller = request.pid();
-        let exact_sizes = self.exact_sizes.clone();
-        self.serve(request, Operation::Getattr, ino, reply, move |fs, answer| {
-            get_attributes(fs, exact_sizes, caller, ino.0, purpose, answer);
-        });
-    }
-
-    fn setattr(
-        &self,
-        request: &Request,
-        ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        _: Option<TimeOrNow>,
-        _: Option<TimeOrNow>,
-        _: Option<SystemTime>,
-        _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
-        _: bool,
-        reply: ReplyAttr,
-    ) {
-        // Ignore changes of timestamps, and truncation of an append file, which has no content.
-        if mode.is_some() || uid.is_some() || gid.is_some() || size.is_some_and(|_| !self.is_append(ino.0)) {
-            return reply.error(self.refuse_change(Operation::Setattr));
-        }
-        self.serve(request, Operation::Setattr, ino, reply, move |fs, answer| {
-            answer.send(call("setattr", ino.0, || fs.touched(ino.0)), reply_attributes);
-        });
-    }
-
-    fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        // The file's mode already keeps everybody out except root.
-        if flags.0 & (libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC) != 0 && !self.is_append(ino.0) {
-            return reply.error(count_refusal(Operation::Open, Errno::EACCES));
-        }
-        let (backing, caller) = (self.backing.clone(), request.pid());
-        self.serve(request, Operation::Open, ino, reply, move |fs, answer| {
-            let opened = call("open", ino.0, || {
-                let (handle, read_mode) = fs.open_for(caller, ino.0, &|| answer.is_wanted())?;
-                Ok((handle, read_mode, fs.open_files.source_file(handle)))
-            });
-            match (opened, answer.take()) {
-                (Ok((handle, read_mode, Some(file))), Some(reply)) => {
-                    backing.opened(ino, FileHandle(handle), &file, read_mode == ReadMode::Source, reply);
-                }
-                (Ok((handle, read_mode, None)), Some(reply)) => {
-                    let mut flags = open_flags(read_mode);
-                    // Only these files have something to do, or to report, when a descriptor is closed.
-                    let flushes = fs.is_append(ino.0)
-                        || fs.open_files.openers.watches(handle)
-                        || fs.open_files.cut_copies.watches(handle);
-                    flags.set(FopenFlags::FOPEN_NOFLUSH, !flushes);
-                    reply.opened(FileHandle(handle), flags);
-                }
-                (Ok((handle, ..)), None) => fs.release(handle),
-                (Err(errno), Some(reply)) => reply.error(errno),
-                (Err(_), None) => {}
-            }
-        });
-    }
-
-    fn read(
-        &self,
-        request: &Request,
-        ino: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        size: u32,
-        flags: OpenFlags,
-        lock_owner: Option<LockOwner>,
-        reply: ReplyData,
-    ) {
-        let (size, may_wait) = (size as usize, flags.0 & libc::O_NONBLOCK == 0);
-        let followers = self.followers.clone();
-        self.serve(request, Operation::Read, ino, reply, move |fs, answer| {
-            // The kernel names the lock owner in reads of a program, but not in those of its page cache.
-            if lock_owner.is_none() && fs.open_files.follow_file(handle.0).is_some() {
-                // This tells a program that uses sendfile(2) or splice(2) to use read(2). So it isn't counted as an error.
-                return answer.error(Errno::EINVAL);
-            }
-            let read = if lock_owner.is_some() { Fs::read_for_program } else { Fs::read_for_page_cache };
-            match call("read", ino.0, || read(fs, handle.0, offset, size, &|| answer.is_wanted())) {
-                Ok(Read::Bytes(bytes)) => {
-                    answer.send(Ok(&bytes), reply_bytes);
-                    let len = bytes.len();
-                    drop((bytes, answer));
-                    // The reader has its reply and doesn't wait for this.
-                    guard(Operation::Read, ino, || fs.open_files.read_ahead(handle.0, offset, len));
-                }
-                Ok(Read::Waits(file, seen)) if may_wait => {
-                    followers.read(answer, file, seen, size, fs.data_directory_of(ino.0));
-                }
-                Ok(Read::Waits(..)) => answer.error(Errno::EAGAIN),
-                Err(errno) => answer.error(errno),
-            }
-        });
-    }
-
-    fn write(
-        &self,
-        request: &Request,
-        ino: INodeNo,
-        handle: FileHandle,
-        _: u64,
-        data: &[u8],
-        _: WriteFlags,
-        flags: OpenFlags,
-        _: Option<LockOwner>,
-        reply: ReplyWrite,
-    ) {
-        let (is_durable, caller) = (flags.0 & libc::O_DSYNC != 0, request.pid());
-        let write = move |fs: &Fs, answer: &Answer<ReplyWrite>, data: &[u8]| {
-            let written = call("write", ino.0, || {
-                fs.note_caller(handle.0, caller);
-                let written = fs.write(handle.0, data)?;
-                if is_durable {
-                    fs.sync_written(handle.0)?;
-                }
-                Ok(u32::try_from(written).unwrap_or(u32::MAX))
-            });
-            answer.send(written, ReplyWrite::written);
-        };
-        count_request(Operation::Write);
-        let answer = self.running.begin(request, Operation::Write, reply);
-        if let Some(_busy) = self.threads.take() {
-            return write(&self.fs, &answer, data);
-        }
-        // Copy the bytes only if another thread needs them.
-        let (fs, data) = (self.fs.clone(), data.to_vec());
-        self.threads.serve_on_spare_thread(fs.data_directory_of(ino.0), move || write(&fs, &answer, &data));
-    }
-
-    fn fsync(&self, request: &Request, ino: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.serve(request, Operation::Fsync, ino, reply, move |fs, answer| {
-            answer.send(call("fsync", ino.0, || fs.fsync(handle.0)), reply_done);
-        });
-    }
-
-    fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.serve(request, Operation::Fsync, ino, reply, move |fs, answer| {
-            answer.send(call("fsync", ino.0, || fs.fsync_directory(ino.0)), reply_done);
-        });
-    }
-
-    fn mkdir(
-        &self,
-        request: &Request,
-        parent: INodeNo,
-        name: &OsStr,
-        mode: u32,
-        _: u32,
-        _: Owner,
-        reply: ReplyEntry,
-    ) {
-        let name = name.to_owned();
-        self.serve(request, Operation::Mkdir, parent, reply, move |fs, answer| {
-            match call("mkdir", parent.0, || fs.make_directory(parent.0, &name, mode)) {
-                Ok(()) => look_up(fs, 0, parent.0, &name, &answer),
-                Err(errno) => answer.error(errno),
-            }
-        });
-    }
-
-    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let name = name.to_owned();
-        self.serve(request, Operation::Rmdir, parent, reply, move |fs, answer| {
-            answer.send(call("rmdir", parent.0, || fs.remove_directory(parent.0, &name)), reply_done);
-        });
-    }
-
-    fn mknod(&self, _: &Request, _: INodeNo, _: &OsStr, _: u32, _: u32, _: u32, _: Owner, reply: ReplyEntry) {
-        reply.error(self.refuse_change(Operation::Mknod));
-    }
-
-    fn create(
-        &self,
-        _: &Request,
-        _: INodeNo,
-        _: &OsStr,
-        _: u32,
-        _: u32,
-        _: i32,
-        _: bool,
-        _: Owner,
-        reply: ReplyCreate,
-    ) {
-        reply.error(self.refuse_change(Operation::Create));
-    }
-
-    fn unlink(&self, _: &Request, _: INodeNo, _: &OsStr, reply: ReplyEmpty) {
-        reply.error(self.refuse_change(Operation::Unlink));
-    }
-
-    fn symlink(&self, _: &Request, _: INodeNo, _: &OsStr, _: &Path, _: Owner, reply: ReplyEntry) {
-        reply.error(self.refuse_change(Operation::Symlink));
-    }
-
-    fn link(&self, _: &Request, _: INodeNo, _: INodeNo, _: &OsStr, reply: ReplyEntry) {
-        reply.error(self.refuse_change(Operation::Link));
-    }
-
-    fn rename(
-        &self,
-        _: &Request,
-        _: INodeNo,
-        _: &OsStr,
-        _: INodeNo,
-        _: &OsStr,
-        _: RenameFlags,
-        _: Option<Owner>,
-        reply: ReplyEmpty,
-    ) {
-        reply.error(self.refuse_change(Operation::Rename));
-    }
-
-    fn fallocate(&self, _: &Request, _: INodeNo, _: FileHandle, _: u64, _: u64, _: i32, reply: ReplyEmpty) {
-        reply.error(count_refusal(Operation::Fallocate, Errno::EOPNOTSUPP));
-    }
-
-    fn flush(&self, request: &Request, ino: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        // Kernels before 5.16 send this for every file. Closing the others must not wait for a thread.
-        if !self.is_append(ino.0) {
-            count_request(Operation::Flush);
-            self.fs.open_files.openers.closed(request.pid(), handle.0);
-            return match call("flush", ino.0, || self.fs.open_files.cut_copies.check_closed(handle.0)) {
-                Ok(()) => reply.ok(),
-                Err(errno) => reply.error(errno),
-            };
-        }
-        let caller = request.pid();
-        self.serve(request, Operation::Flush, ino, reply, move |fs, answer| {
-            answer.send(call("flush", ino.0, || fs.close_descriptor(handle.0, caller)), reply_done);
-        });
-    }
-
-    fn release(
-        &self,
-        request: &Request,
-        ino: INodeNo,
-        handle: FileHandle,
-        _: OpenFlags,
-        _: Option<LockOwner>,
-        _: bool,
-        reply: ReplyEmpty,
-    ) {
-        self.followers.forget_poll(handle);
-        self.backing.released(handle);
-        // This can take long: it writes an unfinished last line of an append file and closes source files.
-        self.serve(request, Operation::Release, ino, reply, move |fs, answer| {
-            let released = call("release", ino.0, || {
-                fs.release(handle.0);
-                Ok(())
-            });
-            answer.send(released, reply_done);
-        });
-    }
-
-    fn opendir(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        self.serve(request, Operation::Opendir, ino, reply, move |fs, answer| {
-            let opened = call("opendir", ino.0, || {
-                fs.wait_before_opendir(ino.0, &|| answer.is_wanted())?;
-                fs.open_node(ino.0)
-            });
-            match opened {
-                Ok((handle, _)) => match answer.take() {
-                    Some(reply) => reply.opened(FileHandle(handle), FopenFlags::empty()),
-                    None => fs.release(handle),
-                },
-                Err(errno) => answer.error(errno),
-            }
-        });
-    }
-
-    fn readdir(&self, by: &Request, ino: INodeNo, open: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        count_request(Operation::Readdir);
-        if ino == INodeNo::ROOT && offset == 0 {
-            self.fs.note_root_read(by.pid());
-        }
-        let add = |cookie: u64, entry: &Entry| {
-            let kind = if entry.is_dir { FileType::Directory } else { FileType::RegularFile };
-            reply.add(INodeNo(entry.ino), cookie, kind, &entry.name)
-        };
-        match call("readdir", ino.0, || self.fs.read_directory(open.0, offset, add)) {
-            Ok(()) => reply.ok(),
-            Err(errno) => reply.error(errno),
-        }
-    }
-
-    fn releasedir(&self, _: &Request, ino: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        count_request(Operation::Releasedir);
-        guard(Operation::Releasedir, ino, || self.fs.release(handle.0));
-        reply.ok();
-    }
-
-    fn getxattr(&self, request: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        let name = name.to_owned();
-        self.serve(request, Operation::Getxattr, ino, reply, move |fs, answer| {
-            answer.send(call("getxattr", ino.0, || fs.xattr(ino.0, &name)), |reply, bytes| {
-                reply_xattr(reply, &bytes, size);
-            });
-        });
-    }
-
-    fn listxattr(&self, request: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
-        self.serve(request, Operation::Listxattr, ino, reply, move |fs, answer| {
-            answer.send(call("listxattr", ino.0, || fs.xattr_names(ino.0)), |reply, bytes| {
-                reply_xattr(reply, &bytes, size);
-            });
-        });
-    }
-
-    fn setxattr(&self, _: &Request, _: INodeNo, _: &OsStr, _: &[u8], _: i32, _: u32, reply: ReplyEmpty) {
-        reply.error(count_refusal(Operation::Setxattr, Errno::EOPNOTSUPP));
-    }
-
-    fn removexattr(&self, _: &Request, _: INodeNo, _: &OsStr, reply: ReplyEmpty) {
-        reply.error(count_refusal(Operation::Removexattr, Errno::EOPNOTSUPP));
-    }
-
-    fn statx(&self, _: &Request, _: INodeNo, _: Option<FileHandle>, _: u32, _: StatxMask, reply: ReplyStatx) {
-        // After this error the kernel uses `getattr` for statx(2).
-        reply.error(Errno::ENOSYS);
-    }
-
-    fn lseek(&self, request: &Request, ino: INodeNo, _: FileHandle, at: i64, whence: i32, reply: ReplyLseek) {
-        let caller = request.pid();
-        self.serve(request, Operation::Lseek, ino, reply, move |fs, answer| {
-            let size = call("lseek", ino.0, || fs.size_for_holes(caller, ino.0, &|| answer.is_wanted()));
-            answer.send(size, |reply, size| reply_seek(reply, size, at, whence));
-        });
-    }
-
-    fn poll(
-        &self,
-        request: &Request,
-        ino: INodeNo,
-        handle: FileHandle,
-        notifier: PollNotifier,
-        events: PollEvents,
-        flags: PollFlags,
-        reply: ReplyPoll,
-    ) {
-        let followers = self.followers.clone();
-        let wants_notification = flags.contains(PollFlags::FUSE_POLL_SCHEDULE_NOTIFY);
-        self.serve(request, Operation::Poll, ino, reply, move |fs, answer| {
-            let ready = call("poll", ino.0, || {
-                let Some(file) = fs.open_files.follow_file(handle.0) else { return Ok(true) };
-                let changes = file.changes();
-                let is_ready = file.is_ready_or_new(&fs.call());
-                if !is_ready && wants_notification {
-                    followers.poll(handle, notifier, file, changes, fs.data_directory_of(ino.0));
-                }
-                Ok(is_ready)
-            });
-            // Files that never block are always ready, as on other file systems.
-            let always =
-                PollEvents::POLLIN | PollEvents::POLLRDNORM | PollEvents::POLLOUT | PollEvents::POLLWRNORM;
-            answer.send(ready, |reply, is_ready| {
-                reply.poll(if is_ready { events & always } else { PollEvents::empty() });
-            });
-        });
-    }
-
-    fn interrupt(&self, _: &Request, request: RequestId) -> Result<(), Errno> {
-        self.running.interrupt(request);
-        // Wake the reader if it waits for new records.
-        self.fs.signal.raise();
-        // Makes fuser repeat this until the request is answered: it may not be registered yet.
-        Err(Errno::EAGAIN)
-    }
-
-    fn ioctl(
-        &self,
-        _: &Request,
-        _: INodeNo,
-        _: FileHandle,
-        _: IoctlFlags,
-        _: u32,
-        _: &[u8],
-        _: u32,
-        reply: ReplyIoctl,
-    ) {
-        count_request(Operation::Ioctl);
-        // Programs use ioctl to find out whether a file is a terminal.
-        reply.error(Errno::ENOTTY);
-    }
-
-    fn access(&self, _: &Request, _: INodeNo, _: AccessFlags, reply: ReplyEmpty) {
-        count_request(Operation::Access);
-        // The kernel checks permissions itself, by the mount option `default_permissions`.
-        reply.ok();
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsStr;
     use std::time::{Duration, UNIX_EPOCH};
+
+    use fuser::{Filesystem, ReplyAttr, ReplyEntry};
 
     use super::replies::attr;
     use super::*;
@@ -654,8 +214,9 @@ mod tests {
 
     #[test]
     fn every_call_is_named_like_an_operation() {
-        let (own, _) = include_str!("mod.rs").split_once("#[cfg(test)]").unwrap();
-        let text = [own, include_str!("followers.rs"), include_str!("exact_sizes.rs")].concat();
+        let text =
+            [include_str!("callbacks.rs"), include_str!("followers.rs"), include_str!("exact_sizes.rs")]
+                .concat();
         let calls: Vec<_> = text.split("call(\"").skip(1).collect();
         for call in &calls {
             let (name, _) = call.split_once('"').unwrap();

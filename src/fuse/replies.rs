@@ -80,7 +80,7 @@ pub(super) fn look_up_again(fs: &Fs, found: Option<Attributes>, reply: ReplyEntr
     }
 }
 
-fn reply_entry(fs: &Fs, reply: ReplyEntry, found: &Attributes, name_ttl: Duration) {
+pub(super) fn reply_entry(fs: &Fs, reply: ReplyEntry, found: &Attributes, name_ttl: Duration) {
     let generation = Generation(fs.names.generation(found.ino));
     reply.entry_with_ttls(&found.lasting.attributes_ttl(), &name_ttl, &attr(found), generation);
 }

@@ -4,12 +4,13 @@ use std::ffi::CString;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 pub use crate::storage::files::sys::effective_uid;
@@ -205,6 +206,17 @@ impl SignalSet {
             0 => Ok(Self(set)),
             error => Err(io::Error::from_raw_os_error(error)),
         }
+    }
+
+    /// Waits until one of the signals is pending, at most for `limit`. Unlike [`Self::wait`], it leaves the signal for other threads to see.
+    pub(crate) fn is_pending_within(&self, limit: Option<&Timespec>) -> bool {
+        // SAFETY: the set is initialised.
+        let number = unsafe { libc::signalfd(-1, &raw const self.0, libc::SFD_CLOEXEC) };
+        // SAFETY: signalfd has just opened this descriptor, and nothing else owns it.
+        let Some(pending) = (number >= 0).then(|| unsafe { OwnedFd::from_raw_fd(number) }) else {
+            return false;
+        };
+        rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&pending, PollFlags::IN)], limit)) == Ok(1)
     }
 
     /// Waits for the next signal, at most for `limit`. Returns `None` after that time.

@@ -20,7 +20,7 @@ const LOSING_WRITERS: &[(&str, bool, &str)] = &[
     // Shells ignore errors of `close`.
     (r"printf 'k\tone\ntwo' >> append.tsv", false, "found 1"),
     (r"exec 3>> append.tsv 4>&3; printf 'k\tone\na\tb\tc' >&4; exec 3>&-", false, "found 3"),
-    (r"exec 3>> append.tsv; printf 'k\tone\ntwo' >&3; kill -9 $$", true, "found 1"),
+    (r"exec 3>> append.tsv; printf 'k\tone\ntwo' >&3; kill -9 $$", true, "signal 9 has ended the writer"),
     // A program takes a short write for a complete one.
     (
         r#"perl -e 'open F, ">>append.tsv"; syswrite F, $_ for "k\tone\ntwo\n", "\n"; close F or die'"#,

@@ -5,6 +5,7 @@ mod crash;
 mod faults;
 mod guards;
 mod inputs;
+mod interruptions;
 mod kill;
 mod lock;
 mod losses;

@@ -16,6 +16,7 @@ mod search;
 mod second_mount;
 mod sharing;
 mod tombstones;
+mod writers;
 
 use std::path::Path;
 use std::time::Duration;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `close` | the program has ignored a short write, or the unfinished record is invalid and can't be continued |
 //! | `fsync` of the same file | the same, or the unfinished record can't be appended |
+//! | both, and `write` | records that `write_behind` has queued are not stored, or a blob is torn |
 //! | the next `fsync` of any file of the partition | input is lost |
 //! | `fsync` of `.topicfs`, which `topicfs umount` calls | any input of this mount is lost, or still unfinished |
 //!
@@ -16,7 +17,8 @@ use std::time::{Duration, Instant};
 
 use crate::fs::appending::Writing;
 use crate::fs::appending::file::{AppendFile, MAX_CLOSE_WAIT, not_stored};
-use crate::fs::appending::refusals::Destination;
+use crate::fs::appending::processes::Life;
+use crate::fs::appending::refusals::{Audience, Destination};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::{TopicCounts, Topics};
@@ -25,6 +27,9 @@ use crate::fs::open_files::handles::{Content, Handle};
 use crate::view::lines::writer::WriteError;
 use crate::write::append::appender::AppendError;
 use crate::write::append::now;
+
+/// How long an exiting process waits for its queued records, so that the next program finds them. No signal can end this wait.
+const MAX_EXIT_WAIT: Duration = Duration::from_millis(500);
 
 impl Writing {
     /// Waits until files that were just closed have appended their last records.
@@ -50,19 +55,20 @@ impl Writing {
     }
 
     /// Makes everything durable that was written to the partition or the topic of `node`, or else to the whole mount.
-    fn sync(&self, node: &Node) -> Result<(), FsError> {
+    fn sync(&self, node: &Node, has_written: bool) -> Result<(), FsError> {
         let (topic, label) = (node.topic(), node.partition().map(|key| &key.label));
         let is_synced = |key: &Destination| {
             let labels = label.zip(key.partition.as_ref().map(|key| &key.label));
             topic.is_none_or(|topic| *topic == key.topic) && labels.is_none_or(|(one, other)| one == other)
         };
         self.wait_for_closing(is_synced);
+        self.wait_for_backlogs(is_synced);
         let mut appenders = self.appenders(topic.map(|topic| &**topic));
         appenders.retain(|one| label.is_none_or(|label| label.parse() == Ok(one.name().partition)));
         // Collected first, so that an error doesn't keep the other logs from being flushed.
         let flushed: Vec<_> = appenders.iter().map(|appender| appender.flush()).collect();
         flushed.into_iter().collect::<Result<(), _>>().map_err(WriteError::from)?;
-        if self.refusals.take_unsynced(is_synced) {
+        if self.refusals.take_unsynced(is_synced, has_written) {
             return Err(not_stored("see .topicfs/problems"));
         }
         Ok(())
@@ -85,14 +91,16 @@ impl Writing {
 
     /// Ends the unfinished record of a handle, and syncs.
     pub(super) fn fsync(&self, call: &Call<'_>, handle: &Handle) -> Result<(), FsError> {
-        let Content::Append(file) = &handle.content else { return self.sync(&handle.node) };
+        let Content::Append(file) = &handle.content else { return self.sync(&handle.node, false) };
         let ended = self.end_record(file, &handle.counts);
         // The records before a refused one are synced all the same.
-        ended.and(self.sync(&handle.node)).and(self.sync_written(call, handle))
+        let has_written = file.writer.lock().is_some();
+        ended.and(self.sync(&handle.node, has_written)).and(self.sync_written(call, handle))
     }
 
     fn end_record(&self, file: &AppendFile, counts: &TopicCounts) -> Result<(), FsError> {
-        let Some(writer) = &mut *file.writer.lock() else { return Ok(()) };
+        let Some(writer) = &mut *self.lock_writer(file) else { return Ok(()) };
+        file.check_failure()?;
         let before = writer.records();
         let ended = writer.end_record(now());
         self.warn(writer);
@@ -110,7 +118,7 @@ impl Writing {
 
     /// Syncs the logs below a directory, and checks the locks.
     pub(super) fn fsync_directory(&self, node: &Node) -> Result<(), FsError> {
-        self.sync(node)?;
+        self.sync(node, false)?;
         if let Some(path) = self.directories.iter().find_map(|directory| directory.lock().lost()) {
             return Err(WriteError::from(AppendError::LockLost { path: path.to_owned() }).into());
         }
@@ -124,13 +132,9 @@ impl Writing {
         if self.refusals.has_losses() { Err(not_stored("see .topicfs/problems")) } else { Ok(()) }
     }
 
-    /// Notes that `thread` closes a descriptor.
-    pub(super) fn close_descriptor(&self, handle: &Handle, thread: u32) -> Result<(), FsError> {
-        let Content::Append(file) = &handle.content else { return Ok(()) };
-        file.progress.lock().closed = Some(Instant::now());
-        if file.is_abandoned_by(thread) {
-            self.refusals.note_loss(&file.destination);
-        }
+    /// Fails if it is certain that input won't be stored. `life` is the result of [`Self::note_close`] for `thread`.
+    pub(super) fn check_at_close(file: &AppendFile, thread: u32, life: Life) -> Result<(), FsError> {
+        file.wait_until_stored((life != Life::Running).then(|| Instant::now() + MAX_EXIT_WAIT))?;
         file.check_skipped()?;
         // A write may wait for a broker. Closing the file must not wait for it.
         let checked = file.writer.try_lock().and_then(|mut writer| writer.as_mut()?.check_unfinished().err());
@@ -142,15 +146,24 @@ impl Writing {
 
     /// Appends the unfinished line of a handle after the last close, when no program waits for an answer.
     pub(crate) fn finish(&self, file: &AppendFile, counts: &TopicCounts) {
-        file.progress.lock().is_released = true;
+        let mut progress = file.progress.lock();
+        progress.is_released = true;
+        if progress.is_write_due {
+            progress.torn_by.get_or_insert_with(|| "the last write has failed".to_owned());
+        }
+        drop(progress);
         // The lock is held to the end, so that unmounting waits for the record.
-        let mut slot = file.writer.lock();
+        let mut slot = self.lock_writer(file);
         let Some(mut writer) = slot.take() else { return };
         let before = writer.records();
-        if let Err(error) = writer.end_record(now()) {
+        if file.check_failure().is_ok()
+            && let Err(error) = writer.end_record(now())
+        {
             self.refusals.report(&writer, &error);
-            self.refusals.note_loss(&file.destination);
+            self.refusals.note_loss(&file.destination, Audience::AnySync);
         }
+        // The backlog reports its failure itself.
+        let _ = file.wait_until_stored(None);
         self.warn(&mut writer);
         writer.drop_unfinished();
         counts.appended_records.add(writer.records() - before);
@@ -171,7 +184,7 @@ impl Writing {
         for (file, partition) in &written {
             if std::mem::take(&mut file.progress.lock().has_unfinished) {
                 self.refusals.add(partition, "the mount ended while an open file had an unfinished record");
-                self.refusals.note_loss(&file.destination);
+                self.refusals.note_loss(&file.destination, Audience::AnySync);
             }
         }
     }

@@ -1,20 +1,25 @@
 //! An open append file, and what is known about the program that writes to it.
 
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::fs::appending::processes::Process;
 use crate::fs::appending::refusals::{Destination, Fingerprint};
 use crate::fs::error::FsError;
 use crate::fs::names::grammar::append_name;
 use crate::fs::names::node::PartitionKey;
 use crate::view::lines::LineFormat;
 use crate::view::lines::writer::{LineWriter, Written};
+use crate::write::append::backlog::Backlog;
 
 /// How long after a close a sync waits for the file's last record. After that time the file counts as open through
 /// another descriptor, such as that of a shell.
 pub(super) const MAX_CLOSE_WAIT: Duration = Duration::from_secs(2);
+
+/// A file remembers so many processes that have used it. Beyond that, any process may be one of them.
+const MAX_USERS: usize = 64;
 
 /// An open append file.
 #[derive(Debug)]
@@ -25,6 +30,8 @@ pub struct AppendFile {
     pub(super) writer: Mutex<Option<LineWriter>>,
     /// If both are locked, this is locked after `writer`.
     pub(super) progress: Mutex<Progress>,
+    /// The records that `write_behind` has queued.
+    pub(super) backlog: OnceLock<Arc<Backlog>>,
 }
 
 /// The state of an append file that can be read while a write waits.
@@ -39,7 +46,27 @@ pub(super) struct Progress {
     pub(super) is_refused: bool,
     skipped: Option<SkippedInput>,
     callers: Callers,
-    last_caller: u32,
+    /// The last thread that has opened the file or written to it, and its process if the mount can see it.
+    last_caller: Option<(u32, Option<u32>)>,
+    /// The processes of all such threads. Others have only inherited the file.
+    users: Vec<u32>,
+    /// Whether the last write has not begun yet. It never does if the mount has no thread left, or its caller is killed.
+    pub(super) is_write_due: bool,
+    /// Why the unfinished record has to be dropped, see [`torn`](super::torn).
+    pub(super) torn_by: Option<String>,
+    /// Why the file takes no more input.
+    pub(super) failure: Option<String>,
+    /// The number of accepted bytes.
+    pub(super) position: u64,
+    pub(super) waiting: Option<WaitingTime>,
+}
+
+/// The writes of one open file since a time.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct WaitingTime {
+    pub(super) since: Instant,
+    pub(super) waited: Duration,
+    pub(super) writes: u32,
 }
 
 /// Refused input after a short write, or the refused continuation of a record whose beginning was accepted.
@@ -60,6 +87,17 @@ enum Callers {
     Several,
 }
 
+impl Progress {
+    /// Whether a process is the last one that has opened the file or written to it.
+    pub(super) fn is_last_user(&self, process: u32) -> bool {
+        self.last_caller.is_some_and(|(_, last)| last == Some(process))
+    }
+
+    pub(super) fn may_be_user(&self, process: u32) -> bool {
+        self.users.len() == MAX_USERS || self.users.contains(&process)
+    }
+}
+
 impl AppendFile {
     pub(crate) fn new(topic: &Arc<str>, partition: Option<PartitionKey>, format: LineFormat) -> Self {
         Self {
@@ -67,15 +105,26 @@ impl AppendFile {
             format,
             writer: Mutex::new(None),
             progress: Mutex::default(),
+            backlog: OnceLock::new(),
         }
     }
 
     /// Notes a thread that opens the file or writes to it. 0 stands for one in another container.
     pub(crate) fn note_caller(&self, thread: u32) {
-        let Progress { callers, last_caller, .. } = &mut *self.progress.lock();
-        *last_caller = thread;
+        let known = self.progress.lock().last_caller.filter(|(last, _)| *last == thread);
+        let process =
+            known.map_or_else(|| Process::of(thread).map(|process| process.id), |(_, process)| process);
+        let Progress { callers, last_caller, users, .. } = &mut *self.progress.lock();
+        *last_caller = Some((thread, process));
+        users.extend(process.filter(|id| users.len() < MAX_USERS && !users.contains(id)));
         let is_alone = thread != 0 && [Callers::Nobody, Callers::One(thread)].contains(callers);
         *callers = if is_alone { Callers::One(thread) } else { Callers::Several };
+    }
+
+    /// Notes that the kernel has sent a write of `thread`, which can't have ended yet.
+    pub(super) fn expect_write(&self, thread: u32) {
+        self.note_caller(thread);
+        self.progress.lock().is_write_due = true;
     }
 
     /// Notes the result of writing `bytes`. Returns whether the program has ignored a short write.
@@ -85,6 +134,7 @@ impl AppendFile {
         progress.skipped.take_if(|skipped| skipped.has_failed || skipped.line.begins(bytes));
         let is_ignored = progress.skipped.is_some();
         (progress.closed, progress.is_refused) = (None, written.refused.is_some());
+        progress.position += written.bytes as u64;
         let has_failed = written.bytes == 0;
         if let Some(error) = written.refused.as_ref().filter(|_| was_begun || !has_failed) {
             let line = Fingerprint::of(self.format, bytes.get(written.bytes..).unwrap_or_default());
@@ -108,6 +158,19 @@ impl AppendFile {
         cause.map_or(Ok(()), |cause| Err(not_stored(&cause)))
     }
 
+    /// Fails if the file takes no more input.
+    pub(super) fn check_failure(&self) -> Result<(), FsError> {
+        let cause = self.progress.lock().failure.clone();
+        let cause = cause.or_else(|| self.backlog.get()?.failure());
+        cause.map_or(Ok(()), |cause| Err(not_stored(&cause)))
+    }
+
+    /// Waits for the records that `write_behind` has queued, but not beyond `deadline`. Then calls [`Self::check_failure`].
+    pub(super) fn wait_until_stored(&self, deadline: Option<Instant>) -> Result<(), FsError> {
+        self.backlog.get().inspect(|backlog| backlog.wait(deadline));
+        self.check_failure()
+    }
+
     /// Whether `thread` has closed the last descriptor. The kernel doesn't tell. It is assumed if no other thread has
     /// used the file, and if this one has no other descriptor for it.
     pub(super) fn is_last_close(&self, thread: u32) -> bool {
@@ -119,19 +182,6 @@ impl AppendFile {
         };
         let is_alone = self.progress.lock().callers == Callers::One(thread);
         is_alone && proc_says(has_none)
-    }
-
-    /// Whether the last write was one of `thread` and was refused, and the thread now exits without having closed the file.
-    pub(super) fn is_abandoned_by(&self, thread: u32) -> bool {
-        /// `PF_EXITING`, see proc_pid_stat(5).
-        const EXITING: u32 = 4;
-        let is_exiting = move || {
-            let stat = std::fs::read_to_string(format!("/proc/{thread}/stat")).ok()?;
-            let flags = stat.rsplit_once(") ")?.1.split(' ').nth(6)?;
-            Some(flags.parse::<u32>().ok()? & EXITING != 0)
-        };
-        let Progress { is_refused, last_caller, .. } = *self.progress.lock();
-        is_refused && last_caller == thread && proc_says(is_exiting)
     }
 }
 

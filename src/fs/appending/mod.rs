@@ -6,14 +6,14 @@
 //! | `append`, `append.jsonl`, `append.tsv`, `append.csv`, `append.nul`, `append.blob`, in a partition or a topic | see [`crate::view::lines`]; size 0, nothing to read, and nothing to truncate: `>` appends as `>>` does |
 //!
 //! A handle keeps an unfinished line until the program writes the rest. `Fs::fsync` and the last close append it as
-//! it is.
+//! it is, unless it is `torn`.
 //!
 //! | callback of FUSE | call |
 //! |---|---|
 //! | write | `Fs::write`; with `O_SYNC` or `O_DSYNC` `Fs::sync_written` after it |
 //! | fsync | `Fs::fsync` |
 //! | fsyncdir | `Fs::fsync_directory` |
-//! | flush | `Fs::close_descriptor`: it comes at each close of a descriptor, also of one that a child process had, so it ends no record |
+//! | flush | `Fs::note_close` and `Fs::check_at_close`: it comes at each close of a descriptor, also of one that a child process had, so it ends no record |
 //! | release | `Fs::release`: comes once, a moment after the last close |
 
 pub(crate) mod cleaner;
@@ -22,17 +22,21 @@ mod cluster;
 pub mod due;
 pub(super) mod file;
 mod operations;
+mod processes;
 mod refusals;
 pub mod topics;
+mod torn;
 pub(crate) mod whole_topic;
+mod write_behind;
 
 pub use cluster::chosen_config;
 #[doc(hidden)]
 pub use file::AppendFile;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -40,7 +44,7 @@ use parking_lot::Mutex;
 
 use crate::decode::Encoder;
 use crate::fs::appending::cleaner::Cleaner;
-use crate::fs::appending::refusals::{Destination, Refusals};
+use crate::fs::appending::refusals::{Audience, Destination, Refusals};
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
@@ -54,6 +58,7 @@ use crate::units::TopicPartition;
 use crate::view::find::newest::newest_keys;
 use crate::view::lines::writer::{LineWriter, WriteError};
 use crate::write::append::appender::{AppendError, Appender};
+use crate::write::append::backlog::Backlog;
 use crate::write::append::now;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::remote::RemoteCluster;
@@ -73,7 +78,11 @@ pub struct Writing {
     /// Empty if the source is a live cluster.
     pub(crate) directories: Vec<Arc<OwnedDirectory>>,
     cluster: Option<RemoteCluster>,
-    pub(super) refusals: Refusals,
+    pub(super) refusals: Arc<Refusals>,
+    /// The bytes that all files have queued with `write_behind`.
+    queued_bytes: Arc<AtomicU64>,
+    /// Set once the log has named that option.
+    write_behind_advice: OnceLock<()>,
     pub(super) remarks: Remarks,
     upkeep: Mutex<Option<(Sender<()>, JoinHandle<()>)>>,
     /// Whether the logs were closed in order. A signal may ask for that while another thread is closing them.
@@ -105,7 +114,19 @@ impl Writing {
     /// With a live cluster, no thread is needed: its brokers look after the logs.
     fn without_threads(cluster: Option<RemoteCluster>) -> Self {
         let (written, directories, refusals, remarks, upkeep, is_closed, cleaner) = Default::default();
-        Self { written, directories, cluster, refusals, remarks, upkeep, is_closed, cleaner }
+        let (queued_bytes, write_behind_advice) = Default::default();
+        Self {
+            written,
+            directories,
+            cluster,
+            refusals,
+            queued_bytes,
+            write_behind_advice,
+            remarks,
+            upkeep,
+            is_closed,
+            cleaner,
+        }
     }
 
     /// Returns the data directory that holds the directory of a partition.
@@ -144,23 +165,37 @@ impl Writing {
         closed.into_iter().collect()
     }
 
-    /// Appends the complete lines in `bytes`. Returns the number of bytes taken.
-    pub(super) fn write(&self, call: &Call<'_>, handle: &Handle, bytes: &[u8]) -> Result<usize, FsError> {
+    /// Appends the complete lines in `bytes`. Returns the number of bytes taken. `at` is `None` with `O_APPEND`.
+    pub(super) fn write(
+        &self,
+        call: &Call<'_>,
+        handle: &Handle,
+        (at, bytes): (Option<u64>, &[u8]),
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<usize, FsError> {
         let Handle { content: Content::Append(file), counts, .. } = handle else {
             return Err(FsError::ReadOnly);
         };
-        let mut writer = file.writer.lock();
+        let mut writer = self.lock_writer(file);
+        // A killed caller may have closed the file already. Then these bytes would continue a record that is dropped.
+        if !is_wanted() {
+            return Ok(0);
+        }
+        file.progress.lock().is_write_due = false;
+        file.check_failure()?;
+        at.map_or(Ok(()), |at| self.check_position(call, file, at))?;
         let writer = match &mut *writer {
             Some(writer) => writer,
             none => none.insert(self.new_writer(call, file)?),
         };
-        let before = writer.records();
+        let (before, began) = (writer.records(), Instant::now());
         let written = writer.write(bytes, now());
+        self.note_waiting(call, file, began);
         counts.appended_records.add(writer.records() - before);
         counts.appended_bytes.add(written.bytes as u64);
         self.warn(writer);
         if file.note_write(bytes, &written, writer.has_unfinished()) {
-            self.refusals.note_loss(&file.destination);
+            self.refusals.note_loss(&file.destination, Audience::AnySync);
         }
         if let Some(error) = &written.refused {
             self.refusals.report(writer, error);
@@ -174,17 +209,14 @@ impl Writing {
     /// Makes the writer of a file, for its first write.
     fn new_writer(&self, call: &Call<'_>, file: &Arc<AppendFile>) -> Result<LineWriter, FsError> {
         let Destination { topic, partition } = &file.destination;
-        let sink =
-            partition.as_ref().map_or_else(|| self.topic_sink(call, topic), |key| self.sink(call, key));
+        let backlog = self.backlog_for(call, file);
+        let sink = match partition {
+            Some(key) => self.sink(call, key, backlog),
+            None => self.topic_sink(call, topic, backlog),
+        };
         let sink = sink.inspect_err(|error| {
-            let path = partition
-                .as_ref()
-                .and_then(|key| call.view(key).ok())
-                .map(|view| view.partition.origin.path().to_owned());
-            let path = path
-                .unwrap_or_else(|| Path::new(&**topic).join(partition.as_ref().map_or("", |key| &key.label)));
             file.progress.lock().is_refused = true;
-            self.refusals.add(&path, &error.to_string());
+            self.refusals.add(&file.destination.path(call), &error.to_string());
         })?;
         self.written.lock().push((file.clone(), sink.path().to_owned()));
         let options = line_options(call.options, topic, &metadata::configs_of(call, topic));
@@ -203,13 +235,18 @@ impl Writing {
     }
 
     /// Opens a topic for one writer.
-    fn topic_sink(&self, call: &Call<'_>, topic: &str) -> Result<Sink, FsError> {
+    fn topic_sink(
+        &self,
+        call: &Call<'_>,
+        topic: &str,
+        backlog: Option<Arc<Backlog>>,
+    ) -> Result<Sink, FsError> {
         if !call.is_topic_appendable(topic) {
             return Err(FsError::ReadOnly);
         }
         let (config, views) = (metadata::configs_of(call, topic).log_config(), call.views_of(topic)?);
         let first = &views.first().ok_or(FsError::NotFound)?.partition;
-        let (log, metadata) = match &self.cluster {
+        let (mut log, metadata) = match &self.cluster {
             Some(cluster) => {
                 (cluster.topic(topic, config).map_err(|error| WriteError::Append(error.into()))?, None)
             }
@@ -222,6 +259,7 @@ impl Writing {
                 (TopicLog::in_directories(&self.directories, topic, config)?, Some(call.cluster.now()))
             }
         };
+        log.backlog = backlog;
         let path = first.origin.path().with_file_name(topic);
         let sample = move || newest_keys(&views).map_err(|error| error.to_string());
         Ok(topic_sink(path, log, &call.of_topic(topic).options, metadata.as_deref(), sample))
@@ -230,6 +268,7 @@ impl Writing {
     /// Syncs the complete lines that were written to the file's partition.
     pub(super) fn sync_written(&self, call: &Call<'_>, handle: &Handle) -> Result<(), FsError> {
         let Content::Append(file) = &handle.content else { return Ok(()) };
+        file.wait_until_stored(None)?;
         let sink = match &*file.writer.lock() {
             Some(writer) => Some(writer.sink().clone()),
             None => file
@@ -243,13 +282,20 @@ impl Writing {
     }
 
     /// Opens the partition for appending, if that wasn't done before.
-    fn sink(&self, call: &Call<'_>, key: &PartitionKey) -> Result<Sink, FsError> {
+    fn sink(
+        &self,
+        call: &Call<'_>,
+        key: &PartitionKey,
+        backlog: Option<Arc<Backlog>>,
+    ) -> Result<Sink, FsError> {
         if !call.is_appendable(key) {
             return Err(FsError::ReadOnly);
         }
         let partition = call.view(key)?.partition.clone();
         if let Some(cluster) = &self.cluster {
-            return cluster::producer(call, cluster, key, &partition).map(Sink::Cluster);
+            let shared = cluster::producer(call, cluster, key, &partition)?;
+            let own = backlog.map(|backlog| Arc::new(shared.with_backlog(backlog)));
+            return Ok(Sink::Cluster(own.unwrap_or(shared)));
         }
         let directory = partition.origin.directory().ok_or(FsError::ReadOnly)?;
         let owned = self.directory_of(directory).ok_or(FsError::ReadOnly)?;

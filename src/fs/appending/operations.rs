@@ -1,10 +1,18 @@
 //! The calls of [`Fs`] that write. They find the open file or the node, and call the part that appends.
 
 use std::ffi::OsStr;
+use std::sync::Arc;
 
 use crate::fs::appending::Writing;
+use crate::fs::appending::file::AppendFile;
+use crate::fs::appending::processes::Life;
+use crate::fs::attributes::Attributes;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
+use crate::fs::names::grammar::append_format;
+use crate::fs::names::node::{Item, Node};
+use crate::fs::open_files::handles::Content;
+use crate::fs::open_files::waiting::IsWanted;
 use crate::write::append::appender::AppendError;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::remote::RemoteCluster;
@@ -23,7 +31,7 @@ impl Fs {
 
     /// Notes that a descriptor of the handle was closed, perhaps the last one.
     pub fn flush(&self, handle: u64) {
-        let _ = self.close_descriptor(handle, 0);
+        self.note_close(handle, 0);
     }
 
     /// Whether a writer may take refused input for stored.
@@ -45,13 +53,54 @@ impl Fs {
     }
 
     /// Writes to an append file. Returns the number of bytes taken: all, or those before a refused line. Every complete
-    /// line is in the log when this returns.
+    /// line is in the log when this returns, or is queued with the option `write_behind`.
     ///
     /// # Errors
     /// If the first line is refused.
     pub fn write(&self, handle: u64, bytes: &[u8]) -> Result<usize, FsError> {
+        self.write_at(handle, None, bytes, &|| true)
+    }
+
+    /// Like [`Self::write`], for a program. `at` is its position in the file, or `None` with `O_APPEND`.
+    pub(crate) fn write_at(
+        &self,
+        handle: u64,
+        at: Option<u64>,
+        bytes: &[u8],
+        is_wanted: IsWanted<'_>,
+    ) -> Result<usize, FsError> {
         let handle = self.open_files.handles.get(handle)?;
-        self.writing()?.write(&self.call(), &handle, bytes)
+        self.writing()?.write(&self.call(), &handle, (at, bytes), is_wanted)
+    }
+
+    /// Notes a write of `thread`. Call this before the request can be interrupted, so that it comes before the thread's last close.
+    pub(crate) fn expect_write(&self, handle: u64, thread: u32) {
+        self.append_file(handle).inspect(|file| file.expect_write(thread));
+    }
+
+    /// Fails if a program can't give an open append file this size. Only a blob has content that could change by that.
+    pub(crate) fn check_size(&self, handle: u64, size: u64) -> Result<(), FsError> {
+        self.append_file(handle).map_or(Ok(()), |file| self.writing()?.check_size(&self.call(), &file, size))
+    }
+
+    /// Returns a new inode if a name is that of an append file. Doesn't access the source.
+    ///
+    /// The kernel locks an inode during a write, and not even SIGKILL ends the wait for that lock. So writers must not share one.
+    pub(crate) fn own_append_inode(&self, parent: u64, name: &OsStr) -> Option<Attributes> {
+        let format = append_format(name.to_str()?).filter(|_| self.is_writable())?;
+        let node = match &*self.names.inodes.get(parent).ok()? {
+            Node::Partition(key) => Node::Of(key.clone(), Item::Append(format)),
+            Node::Topic(topic) => Node::TopicAppend(topic.clone(), format),
+            _ => return None,
+        };
+        let found = self.provisional_inode(parent, name, false)?;
+        self.names.deferred.finish(&self.names.inodes, found.ino, node);
+        Some(found)
+    }
+
+    fn append_file(&self, handle: u64) -> Option<Arc<AppendFile>> {
+        let Content::Append(file) = &self.open_files.handles.get(handle).ok()?.content else { return None };
+        Some(file.clone())
     }
 
     /// Makes the complete lines durable that were written to the file's partition. An unfinished line stays unfinished,
@@ -84,10 +133,14 @@ impl Fs {
         self.writing.get().map_or(Ok(()), |writing| writing.fsync_directory(&*self.names.inodes.get(ino)?))
     }
 
-    /// Like [`Self::flush`], for a descriptor that `thread` closes. Fails if it is certain that input won't be stored.
-    pub(crate) fn close_descriptor(&self, handle: u64, thread: u32) -> Result<(), FsError> {
-        let Ok(handle) = self.open_files.handles.get(handle) else { return Ok(()) };
-        self.writing.get().map_or(Ok(()), |writing| writing.close_descriptor(&handle, thread))
+    /// Like [`Self::flush`], for a descriptor that `thread` closes. Never waits. `None` if [`Self::check_at_close`] is needless.
+    pub(crate) fn note_close(&self, handle: u64, thread: u32) -> Option<Life> {
+        self.writing.get()?.note_close(&*self.append_file(handle)?, thread)
+    }
+
+    /// Waits for queued records after [`Self::note_close`]. Fails if it is certain that input won't be stored.
+    pub(crate) fn check_at_close(&self, handle: u64, thread: u32, life: Life) -> Result<(), FsError> {
+        self.append_file(handle).map_or(Ok(()), |file| Writing::check_at_close(&file, thread, life))
     }
 
     /// Creates a topic with one partition if `parent` is the root, or a topic's next partition if `parent` is that

@@ -4,11 +4,12 @@
 
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::fs::call::Call;
 use crate::fs::names::node::PartitionKey;
 use crate::log::problem::{Kind, Problem};
 use crate::view::lines::LineFormat;
@@ -24,6 +25,27 @@ pub(super) struct Destination {
     pub(super) partition: Option<PartitionKey>,
 }
 
+impl Destination {
+    /// Names the destination in messages.
+    pub(super) fn path(&self, call: &Call<'_>) -> PathBuf {
+        let Self { topic, partition } = self;
+        match partition.as_ref().and_then(|key| call.view(key).ok()) {
+            Some(view) => view.partition.origin.path().to_owned(),
+            None => Path::new(&**topic).join(partition.as_ref().map_or("", |key| &key.label)),
+        }
+    }
+}
+
+/// The calls that fail because of a loss. `topicfs umount` always does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Audience {
+    /// Also the next sync of the destination.
+    AnySync,
+    /// Also the next sync by a program that hasn't written through the file, such as `sync FILE`.
+    SyncWithoutWrites,
+    Unmount,
+}
+
 /// The refusals of a mount.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals(Mutex<RefusalList>);
@@ -34,7 +56,7 @@ struct RefusalList {
     count: u64,
     has_losses: bool,
     /// Topics and partitions with losses since their last sync.
-    unsynced: Vec<Destination>,
+    unsynced: Vec<(Destination, Audience)>,
 }
 
 impl Refusals {
@@ -71,11 +93,12 @@ impl Refusals {
     }
 
     /// Notes that a writer may take refused input for stored.
-    pub(super) fn note_loss(&self, key: &Destination) {
+    pub(super) fn note_loss(&self, key: &Destination, audience: Audience) {
         let mut list = self.0.lock();
         list.has_losses = true;
-        if !list.unsynced.contains(key) {
-            list.unsynced.push(key.clone());
+        let loss = (key.clone(), audience);
+        if audience != Audience::Unmount && !list.unsynced.contains(&loss) {
+            list.unsynced.push(loss);
         }
     }
 
@@ -85,8 +108,10 @@ impl Refusals {
     }
 
     /// Whether a sync of the partitions that `is_synced` accepts has to fail. Each loss makes one sync fail.
-    pub(super) fn take_unsynced(&self, is_synced: impl Fn(&Destination) -> bool) -> bool {
-        self.0.lock().unsynced.extract_if(.., |key| is_synced(key)).count() > 0
+    pub(super) fn take_unsynced(&self, is_synced: impl Fn(&Destination) -> bool, has_written: bool) -> bool {
+        let is_told = |audience| audience == Audience::AnySync || !has_written;
+        self.0.lock().unsynced.extract_if(.., |(key, audience)| is_synced(key) && is_told(*audience)).count()
+            > 0
     }
 }
 

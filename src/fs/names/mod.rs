@@ -106,7 +106,7 @@ impl Names {
     }
 
     /// Returns the inode number that programs see.
-    pub(super) fn shown_number(&self, ino: u64) -> u64 {
+    pub(crate) fn shown_number(&self, ino: u64) -> u64 {
         deferred::shown_number(&self.inodes, ino)
     }
 

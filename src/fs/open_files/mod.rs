@@ -8,11 +8,13 @@
 //! | [`waiting`], [`measuring`] | requests that wait for sizes and indexes; finding these in the background |
 //! | [`follow`] | files whose readers wait for new records |
 //! | [`growing`] | tells programs that watch a file of its growth |
+//! | `locks` | the locks that programs hold in a mount for appending |
 //! | `watches` | counts the changes of the partitions that a file shows |
 
 pub mod follow;
 pub mod growing;
 pub mod handles;
+pub(crate) mod locks;
 pub mod measuring;
 pub(super) mod name_followers;
 mod openers;

@@ -1,7 +1,6 @@
 //! Stores the loads of a copy, saves its state, and begins again after a failure that may pass.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
@@ -23,6 +22,7 @@ use crate::net::retry::Pauses;
 use crate::units::{Offset, ProducerId, Timestamp};
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::LogConfig;
+use crate::write::append::send_queue::SendQueue;
 use crate::write::append::topic_log::TopicLog;
 use crate::write::append::topic_producer::{TopicProducer, code};
 use crate::write::append::{now, repetition};
@@ -251,7 +251,12 @@ impl Transfer<'_> {
             (*id, place.records.saturating_sub(place.of_earlier_producers), Offset(place.end))
         });
         let producer = TopicProducer::new(cluster.clone(), self.topic).continuing(identity, written);
-        Ok(TopicLog::in_cluster(Arc::new(producer.into()), cluster.clone(), self.topic, self.log_config()))
+        Ok(TopicLog::in_cluster(
+            SendQueue::new(self.topic.into(), producer),
+            cluster.clone(),
+            self.topic,
+            self.log_config(),
+        ))
     }
 
     /// Stores a load, and moves the state behind it. Returns by how many offsets of the source.

@@ -143,6 +143,10 @@ impl LineWriter {
         !self.assembler.rest().is_empty() || self.to.reader.table.check_end().is_err()
     }
 
+    pub(crate) fn unfinished_len(&self) -> usize {
+        self.assembler.rest().len()
+    }
+
     /// Returns warnings about the lines since the last call. Each kind of warning is only returned once.
     pub fn take_warnings(&mut self) -> Vec<LineWarning> {
         let (warnings, taken) = (&self.to.reader.warnings, &mut self.to.taken_warnings);

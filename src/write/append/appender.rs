@@ -43,6 +43,8 @@ pub struct Appender {
     /// The log end offset when the partition was opened.
     opened_at: Offset,
     state: Mutex<LogState>,
+    /// Held during a flush, so that all writers that wait for it share the next one. Locked before `state`.
+    flushing: Mutex<()>,
 }
 
 /// The state of a partition's log when it is opened.
@@ -129,6 +131,7 @@ impl Appender {
             config,
             opened_at: end,
             state: Mutex::new(state),
+            flushing: Mutex::new(()),
         }
     }
 
@@ -213,10 +216,12 @@ impl Appender {
     /// If a file can't be synced. The log then refuses further records, since the kernel may have dropped the pages that it couldn't
     /// write.
     pub fn flush(&self) -> Result<(), AppendError> {
+        let needed = self.end();
+        let _flushing = self.flushing.lock();
         let (unsynced, end, has_new_names) = {
             let state = self.state.lock();
             self.check_health(&state)?;
-            if state.flushed == state.end && !state.has_new_names {
+            if state.flushed >= needed && !state.has_new_names {
                 return self.check_files(&state);
             }
             (state.active.unsynced(), state.end, state.has_new_names)

@@ -6,13 +6,13 @@ use std::io;
 use crate::format::batch::Codec;
 use crate::format::batch_builder::BatchBuilder;
 use crate::format::compression::encoder::{Compression, Encoder};
-use crate::format::new_batch::NewBatch;
+use crate::format::new_batch::{NewBatch, for_each_record};
 use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId};
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::{LogConfig, most_uncompressed};
 
-const UNCOMPRESSED: Compression = Compression { codec: Codec::None, level: None };
+pub(super) const UNCOMPRESSED: Compression = Compression { codec: Codec::None, level: None };
 /// Such a batch fits into a request of the default size. Larger ones gain nothing, and consumers need memory for them.
 const MAX_BATCH_BYTES: usize = 999_000;
 /// Each thread has an encoder, which may take megabytes.
@@ -32,6 +32,11 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
+    /// Returns the result of a load of which nothing was sent.
+    pub(super) fn failed(error: AppendError) -> Self {
+        Self { error: Some(error), ..Self::default() }
+    }
+
     pub(super) fn fail(&mut self, partition: PartitionId, error: AppendError) {
         if self.error.is_none() {
             self.error = Some(error);
@@ -74,14 +79,22 @@ enum Ended {
 
 impl Packer {
     pub(crate) fn new(config: &LogConfig) -> Self {
-        let batch_bytes = config.max_batch_bytes().min(MAX_BATCH_BYTES);
-        Self {
-            compression: config.compression,
-            batch_bytes,
-            open: BTreeMap::new(),
-            ended: Vec::new(),
-            bytes: 0,
-        }
+        Self::with(config.compression, config.max_batch_bytes().min(MAX_BATCH_BYTES))
+    }
+
+    pub(super) const fn with(compression: Compression, batch_bytes: usize) -> Self {
+        Self { compression, batch_bytes, open: BTreeMap::new(), ended: Vec::new(), bytes: 0 }
+    }
+
+    /// Returns a packer with the same settings and no records.
+    pub(super) const fn empty_copy(&self) -> Self {
+        Self::with(self.compression, self.batch_bytes)
+    }
+
+    /// Makes a builder without a codec the open batch of a partition that has none.
+    pub(super) fn with_batch(mut self, partition: PartitionId, builder: BatchBuilder) -> Self {
+        self.open.insert(partition, builder);
+        self
     }
 
     /// Chooses the codec of the next batch, unless that batch has records already.
@@ -120,6 +133,65 @@ impl Packer {
     /// The memory that the ended batches take.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The memory that all records take.
+    pub(super) fn size(&self) -> usize {
+        self.bytes + self.open.values().map(|builder| builder.records().len()).sum::<usize>()
+    }
+
+    /// The bytes of records that fit into one batch for each partition that has any.
+    pub(super) fn room_of_batches(&self) -> usize {
+        // A batch ends before the first record that doesn't fit.
+        let room = most_uncompressed(self.compression.codec, self.batch_bytes) / 64 * 63;
+        room.saturating_mul(self.open.len())
+    }
+
+    /// Returns the number of records in each partition.
+    pub(super) fn counts(&self) -> BTreeMap<PartitionId, u64> {
+        let ended = self.ended.iter().map(|(partition, batch)| match batch {
+            Ended::Complete(batch) => (partition, batch.count),
+            Ended::ToCompress(builder, _) => (partition, builder.len()),
+        });
+        let mut counts = BTreeMap::new();
+        for (partition, count) in
+            ended.chain(self.open.iter().map(|(partition, open)| (partition, open.len())))
+        {
+            *counts.entry(*partition).or_default() += u64::from(count.unsigned_abs());
+        }
+        counts
+    }
+
+    /// Returns the open batch, if there is no other one.
+    pub(super) fn only_batch(&self) -> Option<(PartitionId, &BatchBuilder)> {
+        let first = self.open.first_key_value().filter(|_| self.open.len() == 1 && self.ended.is_empty());
+        first.map(|(partition, builder)| (*partition, builder))
+    }
+
+    /// Fills the open batches with the records of another packer, which keeps them and must have no complete batch. `skipped`
+    /// says how many of a partition's first records are left out.
+    pub(super) fn copy_from(
+        &mut self,
+        other: &mut Self,
+        skipped: impl Fn(PartitionId) -> u64,
+    ) -> io::Result<()> {
+        let ended = other.ended.iter_mut().map(|(partition, batch)| match batch {
+            Ended::ToCompress(builder, _) => Ok((*partition, &mut **builder)),
+            Ended::Complete(_) => Err(io::Error::from(io::ErrorKind::InvalidInput)),
+        });
+        let mut seen = BTreeMap::<_, u64>::new();
+        for batch in ended.chain(other.open.iter_mut().map(|(partition, open)| Ok((*partition, open)))) {
+            let (partition, builder) = batch?;
+            let (seen, skipped) = (seen.entry(partition).or_default(), skipped(partition));
+            for_each_record(builder, |record| {
+                *seen += 1;
+                if *seen <= skipped {
+                    return Ok(());
+                }
+                self.push(partition, |batch, most| batch.push_stored(record, most))
+            })?;
+        }
+        Ok(())
     }
 
     /// Ends the open batch of a partition.

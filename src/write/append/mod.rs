@@ -17,7 +17,9 @@
 //! | `topic_sink`, `routing` | append records to a topic; choose the partition of each |
 //! | `topic_log`, `load` | store batches in many partitions at once, in directories or in a cluster |
 //! | `topic_producer` | sends such batches to a live cluster |
-//! | `repetition` | when a broker may store a repeated batch twice |
+//! | `send_queue`, `round` | let the writers of one producer share its round trips |
+//! | `backlog` | the records that a writer has queued with `write_behind` |
+//! | `repetition` | recognises a repeated batch; when a broker may store it twice |
 //! | [`config`] | topic configurations that affect writing |
 //! | [`recovery`] | finds and repairs the damage of an unclean stop |
 //! | [`topics`] | creates and removes topics |
@@ -29,6 +31,7 @@
 
 pub(in crate::write) mod active;
 pub mod appender;
+pub(crate) mod backlog;
 pub(in crate::write) mod bounds;
 pub(crate) mod closing;
 pub mod config;
@@ -43,7 +46,9 @@ pub mod remote;
 pub(crate) mod repetition;
 pub(in crate::write) mod replay;
 mod resume;
+mod round;
 pub(crate) mod routing;
+pub(crate) mod send_queue;
 pub mod sink;
 pub(crate) mod topic_log;
 pub(crate) mod topic_producer;

@@ -7,20 +7,22 @@
 //! sequence numbers, and the log has them once.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::client::{ClientError, Cluster, ErrorCode, ErrorKind};
 use crate::format::batch::Codec;
 use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::compression::encoder::Compression;
-use crate::format::new_batch::NewBatch;
-use crate::storage::files::disk;
 use crate::units::{Offset, Timestamp, TopicPartition};
 use crate::write::append::appender::AppendError;
+use crate::write::append::backlog::Backlog;
 use crate::write::append::config::{LogConfig, fits_alone, most_uncompressed};
-use crate::write::append::load::Load;
+use crate::write::append::load::{Packer, UNCOMPRESSED};
+use crate::write::append::repetition::SentBatch;
+use crate::write::append::send_queue::SendQueue;
 use crate::write::append::topic_producer::TopicProducer;
 
 pub use crate::write::append::topic_producer::is_content_refused;
@@ -36,8 +38,11 @@ pub struct PartitionProducer {
     cluster: Cluster,
     chosen: ChosenConfig,
     /// The topic's configuration, and the time when it was requested from the cluster.
-    config: Mutex<(ProducerConfig, Instant)>,
-    state: Mutex<ProducerState>,
+    config: Arc<Mutex<(ProducerConfig, Instant)>>,
+    queue: Arc<SendQueue>,
+    end: Mutex<Option<Offset>>,
+    /// Set if this value serves one writer that doesn't wait for its records.
+    backlog: Option<Arc<Backlog>>,
 }
 
 /// How batches for a topic are made.
@@ -60,33 +65,13 @@ pub struct ChosenConfig {
     pub max_message_bytes: Option<usize>,
 }
 
-#[derive(Debug)]
-struct ProducerState {
-    builder: BatchBuilder,
-    compression: Compression,
-    producer: TopicProducer,
-    /// The last batch, if it is unknown whether the log has it.
-    unconfirmed: Option<SentBatch>,
-    end: Option<Offset>,
-    is_closed: bool,
-}
-
-/// A batch that was sent, with the data that is needed to recognise a repeated write of its records.
-#[derive(Debug)]
-struct SentBatch {
-    count: i32,
-    /// The encoded records. They have no absolute timestamps.
-    records: Vec<u8>,
-    base_timestamp: Timestamp,
-    /// When the batch was made. Records without a timestamp of their own have this one.
-    made: Timestamp,
-}
-
-/// Appends records in batches. It holds the partition's lock until it is finished or dropped.
+/// Appends records in batches. Other threads may append between its batches, or share them.
 #[derive(Debug)]
 pub struct Producing<'a> {
     producer: &'a PartitionProducer,
-    state: MutexGuard<'a, ProducerState>,
+    /// The next batch, without compression.
+    builder: BatchBuilder,
+    unconfirmed: Option<Arc<SentBatch>>,
     config: ProducerConfig,
     /// The largest batch that fits into a request.
     request_room: usize,
@@ -106,16 +91,25 @@ impl PartitionProducer {
         chosen: ChosenConfig,
     ) -> Result<Self, AppendError> {
         let config = read_config(&cluster, &name.topic, &chosen)?;
-        let state = ProducerState {
-            builder: BatchBuilder::new(config.compression),
-            compression: config.compression,
-            producer: TopicProducer::new(cluster.clone(), &name.topic).one_by_one(),
-            unconfirmed: None,
-            end: None,
-            is_closed: false,
-        };
-        let (config, state) = (Mutex::new((config, Instant::now())), Mutex::new(state));
-        Ok(Self { name, path: path.to_owned(), cluster, chosen, config, state })
+        let config = Arc::new(Mutex::new((config, Instant::now())));
+        let mut producer = TopicProducer::new(cluster.clone(), &name.topic);
+        producer.keep_prefixes();
+        let (path, queue) = (path.to_owned(), SendQueue::new(path.to_owned(), producer));
+        Ok(Self { name, path, cluster, chosen, config, queue, end: Mutex::default(), backlog: None })
+    }
+
+    /// Returns the same producer for a writer whose records count as appended once they are in `backlog`.
+    pub(crate) fn with_backlog(&self, backlog: Arc<Backlog>) -> Self {
+        Self {
+            name: self.name.clone(),
+            path: self.path.clone(),
+            cluster: self.cluster.clone(),
+            chosen: self.chosen,
+            config: self.config.clone(),
+            queue: self.queue.clone(),
+            end: Mutex::default(),
+            backlog: Some(backlog),
+        }
     }
 
     /// The partition's topic and number.
@@ -135,7 +129,7 @@ impl PartitionProducer {
 
     /// The offset after the last record that was appended here.
     pub fn end(&self) -> Option<Offset> {
-        self.state.lock().end
+        *self.end.lock()
     }
 
     /// Reads the topic's configuration again if it may have changed.
@@ -153,58 +147,36 @@ impl PartitionProducer {
         Ok(())
     }
 
-    /// Begins to append records. Other threads wait until the result is finished or dropped.
+    /// Begins to append records.
     pub fn begin(&self, now: Timestamp) -> Producing<'_> {
-        let mut state = self.state.lock();
-        let config = self.config();
-        state.builder.clear();
-        if state.compression != config.compression {
-            (state.builder, state.compression) = (BatchBuilder::new(config.compression), config.compression);
-        }
         Producing {
             producer: self,
-            state,
-            config,
+            builder: BatchBuilder::new(UNCOMPRESSED),
+            unconfirmed: self.queue.unconfirmed(),
+            config: self.config(),
             request_room: self.cluster.max_batch_bytes(&self.name.topic),
             now,
             appended: 0,
         }
     }
 
-    /// Waits until the batch that is being sent is answered, and refuses records from now on.
+    /// Waits until the batches that are queued are answered, and refuses records from now on.
     pub fn close(&self) {
-        self.state.lock().is_closed = true;
+        self.queue.close();
     }
 
-    /// Appends the records in the builder, and adds those that are stored to `appended`.
-    fn append_batch(
-        &self,
-        state: &mut ProducerState,
-        now: Timestamp,
-        appended: &mut u64,
-    ) -> Result<(), AppendError> {
-        let ProducerState { builder, producer, unconfirmed, end, is_closed, .. } = state;
-        if *is_closed {
-            return Err(AppendError::Closed { path: self.path.clone() });
+    /// Appends the only batch of a packer, and adds the records that are stored to `appended`.
+    fn append_batch(&self, batch: Packer, now: Timestamp, appended: &mut u64) -> Result<(), AppendError> {
+        if let Some(backlog) = &self.backlog {
+            let count: u64 = batch.counts().values().sum();
+            return self.queue.store_later(batch, backlog).map(|()| *appended += count);
         }
-        let id = self.name.partition;
-        let batch = NewBatch::finish(builder).map_err(|error| disk::failed(&self.path, "compress", error))?;
-        let mut stored = match unconfirmed.take().filter(|sent| sent.has_records_of(builder, now)) {
-            Some(_) => producer.store_again(id, batch),
-            None => producer.store(Load::from([(id, [batch].into())])),
-        };
-        let part = stored.partitions.remove(&id).unwrap_or_default();
+        let mut stored = self.queue.store(batch, Some(now));
+        let part = stored.partitions.remove(&self.name.partition).unwrap_or_default();
         *appended += part.records;
+        let mut end = self.end.lock();
         *end = part.end.or(*end);
-        if part.in_doubt == u64::from(builder.len().unsigned_abs()) {
-            let records = builder.records().to_vec();
-            *unconfirmed = Some(SentBatch {
-                count: builder.len(),
-                records,
-                base_timestamp: builder.base_timestamp(),
-                made: now,
-            });
-        }
+        drop(end);
         match stored.error {
             Some(AppendError::TooLarge { limit }) => {
                 // The limit was lowered after it was read, or the user may not read it.
@@ -228,15 +200,6 @@ fn is_final(error: &ClientError) -> bool {
         || is_content_refused(error)
 }
 
-impl SentBatch {
-    /// Whether a program has written the same records again, so that `builder` has them with the time `now`.
-    fn has_records_of(&self, builder: &BatchBuilder, now: Timestamp) -> bool {
-        let base = builder.base_timestamp();
-        let has_same_time = base == self.base_timestamp || self.base_timestamp == self.made && base == now;
-        builder.len() == self.count && has_same_time && builder.records() == self.records
-    }
-}
-
 impl Producing<'_> {
     /// Adds a record. If the batch would get too large, the records before it are appended first.
     ///
@@ -245,22 +208,21 @@ impl Producing<'_> {
     pub fn push(&mut self, record: &NewRecord<'_>) -> Result<(), AppendError> {
         let ProducerConfig { compression, max_batch_bytes: limit, needs_keys } = self.config;
         let is_invalid = needs_keys && record.key.is_none();
-        let is_repeated = |state: &ProducerState| {
-            state.unconfirmed.as_ref().is_some_and(|batch| batch.has_records_of(&state.builder, self.now))
-        };
+        let is_repeated =
+            self.unconfirmed.as_ref().is_some_and(|batch| batch.has_records_of(&self.builder, self.now));
         // A repeated batch must end where it ended before, so that the broker recognises it.
-        if is_invalid || is_repeated(&self.state) {
+        if is_invalid || is_repeated {
             self.append()?;
         }
         if is_invalid {
             return Err(AppendError::NoKey);
         }
         let most = most_uncompressed(compression.codec, limit.min(self.request_room));
-        if self.state.builder.push(record, most) {
+        if self.builder.push(record, most) {
             return Ok(());
         }
         self.append()?;
-        if fits_alone(record, compression, limit) && self.state.builder.push(record, usize::MAX) {
+        if fits_alone(record, compression, limit) && self.builder.push(record, usize::MAX) {
             return Ok(());
         }
         Err(AppendError::TooLarge { limit })
@@ -279,12 +241,15 @@ impl Producing<'_> {
 
     /// Appends the current batch. If that fails, its records are dropped, but the first ones may be in the log.
     fn append(&mut self) -> Result<(), AppendError> {
-        if self.state.builder.is_empty() {
+        if self.builder.is_empty() {
             return Ok(());
         }
-        let appended = self.producer.append_batch(&mut self.state, self.now, &mut self.appended);
-        self.state.builder.clear();
-        appended
+        let builder = std::mem::replace(&mut self.builder, BatchBuilder::new(UNCOMPRESSED));
+        let packer =
+            Packer::with(self.config.compression, self.config.max_batch_bytes.min(self.request_room));
+        let batch = packer.with_batch(self.producer.name.partition, builder);
+        self.unconfirmed = None;
+        self.producer.append_batch(batch, self.now, &mut self.appended)
     }
 }
 

@@ -16,6 +16,7 @@ use crate::units::{PartitionId, TopicPartition};
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::LogConfig;
 use crate::write::append::producer::{ChosenConfig, PartitionProducer};
+use crate::write::append::send_queue::SendQueue;
 use crate::write::append::topic_log::TopicLog;
 use crate::write::append::topic_producer::TopicProducer;
 
@@ -27,7 +28,7 @@ const MAX_CREATION_WAIT: Duration = Duration::from_secs(10);
 pub struct RemoteCluster {
     pub(crate) cluster: Cluster,
     producers: Mutex<HashMap<TopicPartition, Arc<PartitionProducer>>>,
-    topics: Mutex<HashMap<String, Arc<Mutex<TopicProducer>>>>,
+    topics: Mutex<HashMap<String, Arc<SendQueue>>>,
 }
 
 impl RemoteCluster {
@@ -60,7 +61,7 @@ impl RemoteCluster {
     /// Opens a topic for appending. All its writers share one producer id, since brokers keep each for a day.
     pub(crate) fn topic(&self, topic: &str, config: LogConfig) -> Result<TopicLog, ClientError> {
         self.cluster.metadata()?;
-        let new = || Arc::new(Mutex::new(TopicProducer::new(self.cluster.clone(), topic)));
+        let new = || SendQueue::new(topic.into(), TopicProducer::new(self.cluster.clone(), topic));
         let producer = self.topics.lock().entry(topic.to_owned()).or_insert_with(new).clone();
         Ok(TopicLog::in_cluster(producer, self.cluster.clone(), topic, config))
     }
@@ -119,7 +120,7 @@ impl RemoteCluster {
         }
     }
 
-    /// Waits until batches that are being sent are answered. All partitions refuse records from now on.
+    /// Waits until the batches that are queued are answered. All partitions refuse records from now on.
     pub fn close(&self) {
         let producers: Vec<_> = self.producers.lock().values().cloned().collect();
         for producer in producers {
@@ -127,7 +128,7 @@ impl RemoteCluster {
         }
         let topics: Vec<_> = self.topics.lock().values().cloned().collect();
         for producer in topics {
-            producer.lock().is_closed = true;
+            producer.close();
         }
     }
 }

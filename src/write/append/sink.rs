@@ -25,7 +25,7 @@ pub enum Sink {
     Topic(Arc<TopicSink>),
 }
 
-/// Appends records in batches. Other threads wait until it is finished or dropped.
+/// Appends records in batches. Other writers of a log in a directory wait until it is finished or dropped.
 #[derive(Debug)]
 pub enum SinkAppending<'a> {
     /// Writes to the partition's files.

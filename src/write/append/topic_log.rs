@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::client::{At, Cluster};
 use crate::format::new_batch::NewBatch;
 use crate::log::LogError;
 use crate::units::{Offset, PartitionId, TopicPartition};
 use crate::write::append::appender::{AppendError, Appender};
+use crate::write::append::backlog::Backlog;
 use crate::write::append::config::LogConfig;
 use crate::write::append::load::{Load, Stored, StoredPart, split_large};
 use crate::write::append::owned::OwnedDirectory;
-use crate::write::append::topic_producer::TopicProducer;
+use crate::write::append::send_queue::SendQueue;
 use crate::write::append::{now, written_down};
 
 /// A topic that is open for appending.
@@ -23,13 +22,15 @@ pub(crate) struct TopicLog {
     pub(crate) topic: String,
     pub(crate) config: LogConfig,
     place: Place,
+    /// Set if the records of a [`TopicSink`](super::topic_sink::TopicSink) count as appended once they are queued for a cluster.
+    pub(crate) backlog: Option<Arc<Backlog>>,
 }
 
 #[derive(Debug)]
 enum Place {
     /// Each partition with its data directory. A partition is opened by its first record.
     Directories(BTreeMap<PartitionId, (Arc<OwnedDirectory>, PathBuf)>),
-    Cluster(Cluster, Arc<Mutex<TopicProducer>>),
+    Cluster(Cluster, Arc<SendQueue>),
 }
 
 impl TopicLog {
@@ -45,16 +46,16 @@ impl TopicLog {
             let own = found.filter(|(name, _)| name.topic == topic);
             partitions.extend(own.map(|(name, path)| (name.partition, (directory.clone(), path))));
         }
-        Ok(Self { topic: topic.to_owned(), config, place: Place::Directories(partitions) })
+        Ok(Self { topic: topic.to_owned(), config, place: Place::Directories(partitions), backlog: None })
     }
 
     pub(crate) fn in_cluster(
-        producer: Arc<Mutex<TopicProducer>>,
+        producer: Arc<SendQueue>,
         cluster: Cluster,
         topic: &str,
         config: LogConfig,
     ) -> Self {
-        Self { topic: topic.to_owned(), config, place: Place::Cluster(cluster, producer) }
+        Self { topic: topic.to_owned(), config, place: Place::Cluster(cluster, producer), backlog: None }
     }
 
     /// Returns the partitions in order, and whether each has a leader. A cluster is not asked again.
@@ -93,10 +94,18 @@ impl TopicLog {
         ends.map(|end| Ok(end?.map_or(Offset(0), |(offset, _)| offset))).collect()
     }
 
+    /// Returns the queue that all writers of a cluster's topic share.
+    pub(super) const fn queue(&self) -> Option<&Arc<SendQueue>> {
+        match &self.place {
+            Place::Directories(_) => None,
+            Place::Cluster(_, queue) => Some(queue),
+        }
+    }
+
     /// Appends batches. A partition that fails doesn't stop the others.
     pub(crate) fn store(&self, load: Load) -> Stored {
         if let Place::Cluster(_, producer) = &self.place {
-            return producer.lock().store(load);
+            return producer.store_batches(load);
         }
         let mut stored = Stored::default();
         for (partition, batches) in load {

@@ -17,13 +17,13 @@ use crate::format::batch::Codec;
 use crate::format::batch_builder::BatchProducer;
 use crate::format::new_batch::NewBatch;
 use crate::net::retry::Pauses;
-use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
+use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
 use crate::write::append::appender::AppendError;
 use crate::write::append::load::{Load, Stored, StoredPart, split_large, split_to};
 use crate::write::append::repetition;
 
 /// How many batches of a producer a broker remembers.
-const MAX_IN_FLIGHT: usize = 5;
+pub(super) const MAX_IN_FLIGHT: usize = 5;
 
 /// Codes of Kafka's answer to a batch.
 pub(crate) mod code {
@@ -60,7 +60,8 @@ pub(crate) struct TopicProducer {
     window: usize,
     /// The size of the largest batch that a broker has confirmed.
     largest_taken: usize,
-    pub(super) is_closed: bool,
+    /// See [`Self::keep_prefixes`].
+    keeps_prefixes: bool,
 }
 
 /// The state of one partition.
@@ -73,6 +74,8 @@ struct Sequence {
     is_confirmed: bool,
     /// The offset after the last confirmed record.
     end: Option<Offset>,
+    /// The largest timestamp of the last confirmed batch.
+    timestamp: Option<Timestamp>,
 }
 
 /// The rest of a partition's load.
@@ -94,7 +97,7 @@ impl TopicProducer {
             is_checked: false,
             window: MAX_IN_FLIGHT,
             largest_taken: 0,
-            is_closed: false,
+            keeps_prefixes: false,
         }
     }
 
@@ -113,9 +116,9 @@ impl TopicProducer {
         Self { identity, sequences, is_checked: true, window: usize::MAX, ..self }
     }
 
-    /// Waits for each batch. So no broker stores a record behind a refused one, even if it has forgotten the producer.
-    pub(super) fn one_by_one(self) -> Self {
-        Self { window: 1, ..self }
+    /// Waits for each batch from now on while a broker may have forgotten the producer. So none stores a record behind a refused one.
+    pub(super) const fn keep_prefixes(&mut self) {
+        self.keeps_prefixes = true;
     }
 
     /// Sends batches until all replicas in sync have them. A partition that fails doesn't stop the others.
@@ -124,19 +127,17 @@ impl TopicProducer {
     }
 
     /// Sends the records of the last call again, which were all left in doubt. They keep their sequence numbers.
-    pub(super) fn store_again(&mut self, partition: PartitionId, batch: NewBatch) -> Stored {
+    pub(super) fn store_again(&mut self, load: Load) -> Stored {
         let mut stored = Stored::default();
-        if let Some(sequence) = self.abandoned.take().filter(|sequence| sequence.identity.is_some()) {
-            self.sequences.insert(partition, sequence);
-            stored.partitions.entry(partition).or_default().in_doubt = count(&batch);
+        let abandoned = self.abandoned.take().filter(|sequence| sequence.identity.is_some());
+        if let Some((sequence, (partition, batches))) = abandoned.zip(load.first_key_value()) {
+            self.sequences.insert(*partition, sequence);
+            stored.partitions.entry(*partition).or_default().in_doubt = batches.iter().map(count).sum();
         }
-        self.send(Load::from([(partition, [batch].into())]), stored)
+        self.send(load, stored)
     }
 
     fn send(&mut self, mut load: Load, mut stored: Stored) -> Stored {
-        if self.is_closed {
-            return Stored { error: Some(AppendError::Closed { path: self.topic.clone().into() }), ..stored };
-        }
         let refusals = self.fit_into_requests(&mut load);
         let timeout = self.cluster.settings().timeout;
         let (mut deadline, mut pauses, mut failed_at) = (Instant::now() + timeout, Pauses::new(), None);
@@ -221,9 +222,12 @@ impl TopicProducer {
     /// Returns the batches of the next round trip.
     fn next_batches(&mut self, load: &mut Load) -> BTreeMap<PartitionId, Vec<Bytes>> {
         let of_partition = |(partition, batches): (&PartitionId, &mut VecDeque<NewBatch>)| {
-            let Sequence { identity, mut next, is_confirmed, .. } =
+            let Sequence { identity, mut next, is_confirmed, timestamp, .. } =
                 *self.sequences.entry(*partition).or_default();
-            let window = if is_confirmed && identity.is_some() { self.window } else { 1 };
+            let mut times =
+                batches.iter().take(MAX_IN_FLIGHT).map(|batch| batch.max_timestamp).chain(timestamp);
+            let may_overtake = self.keeps_prefixes && times.any(repetition::may_be_forgotten);
+            let window = if is_confirmed && identity.is_some() && !may_overtake { self.window } else { 1 };
             let stamped = batches.iter_mut().take(window).map(|batch| {
                 let base_sequence = next;
                 next = after(next, count(batch));
@@ -285,6 +289,7 @@ impl TopicProducer {
         }
         sequence.end = first.or(sequence.end).map(|first| first.plus(i64::from(batch.count)));
         (sequence.next, sequence.is_confirmed) = (after(sequence.next, count(&batch)), true);
+        sequence.timestamp = Some(batch.max_timestamp);
         let StoredPart { records, in_doubt, end, is_end_assumed } = pending.stored;
         *is_end_assumed = first.is_none();
         (*records, *in_doubt, *end) =

@@ -108,10 +108,20 @@ impl TopicAppending<'_> {
         if self.is_in_doubt || self.chosen.is_empty() {
             return (0, Ok(()));
         }
-        match self.packer.take() {
-            Ok(load) => self.outcome(self.sink.log.store(load)),
-            Err(error) => (0, Err(disk::failed(&self.sink.path, "compress", error).into())),
-        }
+        let (log, empty) = (&self.sink.log, self.packer.empty_copy());
+        let mut records = std::mem::replace(&mut self.packer, empty);
+        let stored = match (log.queue(), &log.backlog) {
+            (Some(queue), Some(backlog)) => match queue.store_later(records, backlog) {
+                Ok(()) => Stored::default(),
+                Err(error) => Stored::failed(error),
+            },
+            (Some(queue), None) => queue.store(records, None),
+            (None, _) => match records.take() {
+                Ok(load) => log.store(load),
+                Err(error) => Stored::failed(disk::failed(&self.sink.path, "compress", error).into()),
+            },
+        };
+        self.outcome(stored)
     }
 
     fn outcome(&self, Stored { partitions, error, .. }: Stored) -> (u64, Result<(), AppendError>) {

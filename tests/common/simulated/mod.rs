@@ -177,6 +177,9 @@ impl Shared {
         MutexGuard::unlocked(&mut state, || {
             std::thread::sleep(delay + muted_until.saturating_duration_since(Instant::now()));
         });
+        while request.api == ApiKey::Produce && state.writes.is_held_up {
+            self.changed.wait(&mut state);
+        }
         if state.is_silent {
             return Reply::Silence;
         }

@@ -19,7 +19,11 @@ pub struct Writes {
     pub interruptions: HashMap<usize, Stage>,
     /// The error code for a request for the end of a log beyond its high watermark.
     pub hides_unreplicated_end: Option<i16>,
-    requests: usize,
+    /// A batch with this value is refused as invalid.
+    pub refused_value: Option<String>,
+    /// Requests wait while this is set.
+    pub is_held_up: bool,
+    pub requests: usize,
     /// The batch of each partition that can't be read yet.
     held: HashMap<i32, (Stage, Vec<Record>)>,
 }
@@ -83,6 +87,14 @@ impl State {
     }
 
     fn take_batch(&mut self, batch: &PartitionProduceData) -> PartitionProduceResponse {
+        const INVALID_RECORD: i16 = 87;
+        if let Some(refused) = &self.writes.refused_value
+            && decode(batch).iter().any(|record| record.value.as_deref() == Some(refused.as_bytes()))
+        {
+            return PartitionProduceResponse::default()
+                .with_index(batch.index)
+                .with_error_code(INVALID_RECORD);
+        }
         let stage = self.writes.held.get(&batch.index).map(|(stage, _)| *stage);
         if matches!(stage, Some(Stage::Queued | Stage::Unreplicated(_))) {
             self.release_held_batch(batch.index);

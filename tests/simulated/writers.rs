@@ -1,0 +1,198 @@
+//! Writers of a cluster's mount share round trips, and neither wait for each other nor fail together.
+
+use std::fs::{File, OpenOptions};
+use std::io::Write;
+use std::sync::Barrier;
+use std::thread;
+use std::time::Duration;
+
+use super::run_in;
+use crate::common::clock::outlast;
+use crate::common::mounted::{Mounted, wait_until};
+use crate::common::process::{Run, lossy};
+use crate::common::script::sh;
+use crate::common::simulated::SimulatedCluster;
+
+const MODES: [&str; 2] = ["append", "append,write_behind"];
+const FILES: [&str; 2] = ["t/0/append", "t/append"];
+
+fn open(mounted: &Mounted, file: &str) -> File {
+    OpenOptions::new().append(true).open(mounted.path(file)).unwrap()
+}
+
+/// Returns the values of all partitions, one partition after the other.
+fn stored(cluster: &SimulatedCluster) -> Vec<String> {
+    cluster.with(|state| {
+        let records = state.logs.iter().flat_map(|log| log.records());
+        records.map(|record| lossy(record.value.as_ref().unwrap())).collect()
+    })
+}
+
+fn each_mount(options: &str, mut test: impl FnMut(&SimulatedCluster, &Mounted, &str)) {
+    for (mode, file) in MODES.into_iter().flat_map(|mode| FILES.map(|file| (mode, file))) {
+        let cluster = SimulatedCluster::start(1, 0);
+        let Some(mounted) = Mounted::with(cluster.spec(), &format!("{mode},{options}")) else { return };
+        test(&cluster, &mounted, file);
+    }
+}
+
+#[test]
+fn waiting_lines_share_requests_and_a_refused_one_fails_only_its_writer() {
+    const WRITERS: usize = 12;
+    const LINES: usize = 6;
+    let mut numbers = fastrand::Rng::with_seed(1);
+    each_mount("", |cluster, mounted, file| {
+        let (refused_writer, refused_line) = (numbers.usize(..WRITERS), numbers.usize(1..LINES));
+        cluster.with(|state| {
+            state.round_trip = Duration::from_millis(60);
+            state.writes.refused_value = Some(format!("{refused_writer} {refused_line}"));
+        });
+        let start = Barrier::new(WRITERS);
+        let write = |writer| {
+            let mut own = open(mounted, file);
+            start.wait();
+            let is_stored = |line: &usize| {
+                own.write_all(format!("{writer} {line}\n").as_bytes()).and_then(|()| own.sync_all()).is_ok()
+            };
+            (0..LINES).take_while(is_stored).count()
+        };
+        let confirmed = thread::scope(|scope| {
+            let writers = Vec::from_iter((0..WRITERS).map(|writer| scope.spawn(move || write(writer))));
+            Vec::from_iter(writers.into_iter().map(|writer| writer.join().unwrap()))
+        });
+        let values = stored(cluster);
+        for (writer, confirmed) in confirmed.into_iter().enumerate() {
+            assert_eq!(confirmed, if writer == refused_writer { refused_line } else { LINES }, "{file}");
+            let own =
+                values.iter().filter_map(|value| value.strip_prefix(&format!("{writer} "))?.parse().ok());
+            assert_eq!(Vec::<usize>::from_iter(own), Vec::from_iter(0..confirmed), "{file}");
+        }
+        let requests = cluster.with(|state| state.writes.requests);
+        assert!(requests < WRITERS * LINES / 2, "{file}: {requests} requests");
+    });
+}
+
+#[test]
+fn sigkill_ends_each_writer_in_an_outage() {
+    each_mount("cluster_timeout=10m", |cluster, mounted, file| {
+        assert_eq!(run_in(mounted, &format!("echo first >> $M/{file}")).0, 0);
+        cluster.with(|state| state.writes.is_held_up = true);
+        let directory = tempfile::tempdir().unwrap();
+        let writes = || mounted.metric("topicfs_requests_total{operation=\"write\"}");
+        let start = |number| {
+            let before = writes();
+            let script = format!(
+                "exec perl -e 'syswrite STDOUT, \"{number}\\nhalf\"; sleep 999' >> {}",
+                mounted.path(file).display()
+            );
+            let writer = sh(directory.path(), &script).start();
+            wait_until("the writer's request arrives", || writes() > before);
+            writer
+        };
+        for mut writer in [1, 2, 3].map(start).into_iter().rev() {
+            writer.signal("KILL");
+            wait_until("the writer ends", || writer.has_ended());
+        }
+        cluster.with(|state| state.writes.is_held_up = false);
+        assert_eq!(run_in(mounted, &format!("echo last >> $M/{file}; sync $M/{file}")).0, 0);
+        let mut values = stored(cluster);
+        values.retain(|value| !["1", "2", "3"].contains(&value.as_str()));
+        assert_eq!(values, ["first", "last"]);
+    });
+}
+
+#[test]
+fn write_behind_takes_a_bounded_amount_and_close_waits_for_it() {
+    const LINES: usize = 50_000;
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::with(cluster.spec(), "append,write_behind,cluster_timeout=10m") else {
+        return;
+    };
+    cluster.with(|state| state.writes.is_held_up = true);
+    let mut own = open(&mounted, FILES[0]);
+    own.write_all(b"0\n").unwrap();
+    // The new process closes this file, which it has inherited. It must not wait for the record.
+    let directory = tempfile::tempdir().unwrap();
+    let script =
+        format!("seq -f %01000.0f {LINES} > lines; exec cat lines >> {}", mounted.path(FILES[0]).display());
+    let mut writer = sh(directory.path(), &script).start();
+    let taken = || mounted.metric("topicfs_appended_bytes_total{topic=\"t\"}");
+    wait_until("the buffer is full", || taken() > 30 << 20);
+    outlast(Duration::from_millis(500));
+    assert!(taken() < 33 << 20 && !writer.has_ended(), "{}", taken());
+    cluster.with(|state| state.writes.is_held_up = false);
+    assert!(writer.end().success());
+    assert!(stored(&cluster).iter().map(|value| value.parse::<usize>().unwrap()).eq(0..=LINES));
+}
+
+/// The simulated broker would take a batch behind a refused one, as a real one may when the records are old.
+#[test]
+fn write_behind_stores_a_prefix_and_tells_of_the_rest() {
+    let mut numbers = fastrand::Rng::with_seed(2);
+    for file in FILES {
+        let (cluster, refused) = (SimulatedCluster::start(1, 0), numbers.usize(100..200));
+        let Some(mounted) = Mounted::with(cluster.spec(), "append,write_behind,max.message.bytes=200") else {
+            return;
+        };
+        let (mut writer, mut other) = (open(&mounted, &format!("{file}.jsonl")), open(&mounted, file));
+        cluster.with(|state| {
+            (state.writes.refused_value, state.writes.is_held_up) = (Some(refused.to_string()), true)
+        });
+        for number in 0..300 {
+            writer.write_all(format!("{{\"value\":\"{number}\",\"timestamp\":1}}\n").as_bytes()).unwrap();
+        }
+        writer.write_all(br#"{"value":"unfinished"}"#).unwrap();
+        other.write_all(b"other\n").unwrap();
+        cluster.with(|state| state.writes.is_held_up = false);
+        other.sync_all().unwrap();
+        assert_ne!(run_in(&mounted, &format!("sync $M/{file}")).0, 0);
+        assert!(writer.write_all(b"\n").is_err() && writer.sync_all().is_err());
+        drop((writer, other));
+        let (code, _, said) = run_in(&mounted, "topicfs umount $M");
+        assert!(code == 2 && said.contains("write_behind"), "{said}");
+        let mut values = stored(&cluster);
+        assert_eq!(values.pop().unwrap(), "other");
+        assert!((refused - 30..=refused).contains(&values.len()), "{values:?}");
+        assert_eq!(values, Vec::from_iter((0..values.len()).map(|number| number.to_string())));
+        assert!(said.contains(&format!("at least {} records", values.len())), "{said}");
+    }
+}
+
+#[test]
+fn with_write_behind_close_fails_for_a_refused_line() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::with(cluster.spec(), MODES[1]) else { return };
+    cluster.with(|state| state.writes.refused_value = Some("bad".to_owned()));
+    let (code, _, said) = run_in(&mounted, "echo bad | dd of=$M/t/0/append status=none");
+    assert!(code == 1 && said.contains("clos"), "{said}");
+}
+
+#[test]
+fn small_writes_to_many_partitions_take_few_requests_with_write_behind() {
+    const LINES: usize = 20_000;
+    let cluster = SimulatedCluster::start(1000, 0);
+    let Some(mounted) = Mounted::with(cluster.spec(), "append,write_behind,partitioner=murmur2") else {
+        return;
+    };
+    cluster.with(|state| state.round_trip = Duration::from_millis(40));
+    let script =
+        format!("seq -f %0100.0f {LINES} | sed 's/.*/&\\t&/' | dd obs=4k of=$M/t/append.tsv status=none");
+    assert_eq!(run_in(&mounted, &script).0, 0);
+    let mut values = Vec::from_iter(stored(&cluster).iter().map(|value| value.parse::<usize>().unwrap()));
+    values.sort_unstable();
+    assert!(values.into_iter().eq(1..=LINES));
+    // Each of the 1,000 writes would take a request for each of the three brokers.
+    let requests = cluster.with(|state| state.writes.requests);
+    assert!(requests < 1000, "{requests}");
+}
+
+#[test]
+#[ignore = "waits for a time limit"]
+fn a_writer_that_waits_for_round_trips_gets_one_hint() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::with(cluster.spec(), MODES[0]) else { return };
+    cluster.with(|state| state.round_trip = Duration::from_millis(40));
+    let writers = "for _ in 1 2; do (for n in $(seq 280); do echo $n; done >> $M/t/0/append) & done; wait";
+    assert_eq!(run_in(&mounted, writers).0, 0);
+    assert_eq!(mounted.log().matches("-o write_behind").count(), 1, "{}", mounted.log());
+}
