@@ -44,7 +44,7 @@ COMMANDS = {
     "sed, write_behind": ("sed '' $LINES >> behind/$TOPIC/append", 1),
 }
 WRITERS, LINES_OF_WRITER = 20, 50
-MANY_WRITERS = f"for _ in $(seq {WRITERS}); do (for n in $(seq {LINES_OF_WRITER}); do echo $n >> plain/$TOPIC/append; done) & done; wait"
+MANY_WRITERS = f"for w in $(seq {WRITERS}); do (for n in $(seq {LINES_OF_WRITER}); do echo $n >> plain/$TOPIC/FILE; done) & done; wait"
 
 
 def end_offsets(topic: str, partitions: int) -> int:
@@ -81,14 +81,15 @@ def measure(directory: Path, boot: str, partitions: int, rounds: int, lines: int
     """Returns the cells of one row."""
     rates: defaultdict[str, list[float]] = defaultdict(list)
     works = {rival: (rival, lines) for rival in RIVALS} | {name: (script, lines // share) for name, (script, share) in COMMANDS.items()}
-    works["many"] = (MANY_WRITERS, WRITERS * LINES_OF_WRITER)
+    files = ["append", f"$((w % {partitions}))/append"]
+    works |= {file: (MANY_WRITERS.replace("FILE", file), WRITERS * LINES_OF_WRITER) for file in files}
     with mounted(directory / "plain", boot, "append"), mounted(directory / "behind", boot, "append,write_behind"):
         for _, (name, (script, count)) in itertools.product(range(rounds), works.items()):
             rates[name].append(lines_per_second(directory, script, boot, partitions, count))
     medians = {name: statistics.median(own) for name, own in rates.items()}
     rival = max(medians[rival] for rival in RIVALS)
     shares = [f"{medians[name] / rival:.2g}" for name in COMMANDS]
-    return " | ".join([f"{rival * LINE_BYTES / 1e6:.0f} MB/s", *shares, f"{medians['many']:.0f} lines/s"])
+    return " | ".join([f"{rival * LINE_BYTES / 1e6:.0f} MB/s", *shares, *(f"{medians[file]:.0f} lines/s" for file in files)])
 
 
 def compare(directory: Path, rounds: int, megabytes: int) -> None:
@@ -100,7 +101,7 @@ def compare(directory: Path, rounds: int, megabytes: int) -> None:
             subprocess.run(create, check=True, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             # The broker's compiler needs some work first.
             lines_per_second(directory, KCAT, PLACES["near"], partitions, megabytes * 1024)
-        print("| place, partitions | kcat -P |", " | ".join(COMMANDS), f"| {WRITERS} writers |\n" + "|---" * (len(COMMANDS) + 3) + "|")
+        print("| place, partitions | kcat -P |", " | ".join(COMMANDS), f"| {WRITERS} writers of the topic | of its partitions |\n" + "|---" * (len(COMMANDS) + 4) + "|")
         for (place, boot), partitions in itertools.product(PLACES.items(), (1, 24)):
             print(f"| {place}, {partitions} | {measure(directory, boot, partitions, rounds, megabytes * 1024)} |", flush=True)
     finally:

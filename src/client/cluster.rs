@@ -14,6 +14,7 @@ use super::error::{ClientError, ErrorCode, ErrorKind, unanswered};
 use super::metadata::{Broker, BrokerId, Metadata, Partition};
 use super::mismatch;
 use super::node::Node;
+use super::produce_queue::{Answers, ProduceQueue, TopicBatches};
 use super::reach::Reach;
 use super::settings::Settings;
 use super::time_limit::{Excused, TimeLimit};
@@ -57,6 +58,7 @@ struct Shared {
     preferred: Mutex<Option<String>>,
     reach: Reach,
     produced: AtomicU64,
+    produce_queue: ProduceQueue,
     /// The last result of [`Cluster::may_hide_groups`], and its time.
     hides_groups: Mutex<Option<(Instant, bool)>>,
 }
@@ -95,6 +97,7 @@ impl Cluster {
             preferred: Mutex::default(),
             reach: Reach::default(),
             produced: AtomicU64::new(0),
+            produce_queue: ProduceQueue::default(),
             hides_groups: Mutex::default(),
         };
         Self { shared: Arc::new(shared), timeout, counts_unreplicated: false }
@@ -276,6 +279,17 @@ impl Cluster {
         attempt.limit.excuse(began, Instant::now());
         let node = self.node(&address);
         node.ask_all(requests, &attempt.limit).map_err(|error| node.advise(error))
+    }
+
+    /// See [`ProduceQueue::share`].
+    pub(super) fn share_requests(
+        &self,
+        attempt: &Attempt,
+        (broker, batches): (BrokerId, TopicBatches),
+        send: impl FnOnce(&[TopicBatches]) -> Vec<Answers>,
+    ) -> Answers {
+        attempt.asked.store(broker, Ordering::Relaxed);
+        self.shared.produce_queue.share((broker, batches), (&self.shared.context, &attempt.limit), send)
     }
 
     /// Succeeds if a broker of this cluster answers at one of the addresses.

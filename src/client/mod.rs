@@ -30,6 +30,7 @@
 //! | `probes` | which broker coordinates a group that need not exist |
 //! | `commits` | moves the offsets of a group |
 //! | `produce`, `deleting` | writes batches; deletes the first records of partitions |
+//! | `produce_queue` | lets the producers of many partitions share requests |
 //! | `partial`, `any_broker` | asks every broker, or the first one that answers |
 //! | `error` | [`ClientError`] and Kafka's error codes |
 //! | `api` | the requests that the client sends, with their versions |
@@ -71,6 +72,7 @@ mod partial;
 mod pool;
 pub(crate) mod probes;
 mod produce;
+mod produce_queue;
 mod properties;
 mod reach;
 mod registry;

@@ -16,6 +16,8 @@ use super::time_limit::TimeLimit;
 
 /// The most connections to one broker, busy or idle.
 const MAX_CONNECTIONS: usize = 8;
+/// The most of them that send batches.
+pub(super) const PRODUCE_CONNECTIONS: usize = 3;
 
 /// A class of requests. A broker may keep those of the first two waiting, so they never get all connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +58,7 @@ impl Pool {
     ) -> Result<(Permit<'_>, Option<Connection>), ClientError> {
         let (lane, most) = match api_key {
             FetchRequest::KEY => (Lane::Fetch, 4),
-            ProduceRequest::KEY => (Lane::Produce, 3),
+            ProduceRequest::KEY => (Lane::Produce, PRODUCE_CONNECTIONS),
             _ => (Lane::Other, 4),
         };
         let mut connections = self.connections.lock();
@@ -64,10 +66,7 @@ impl Pool {
             || connections.busy.iter().filter(|busy| **busy == lane).count() >= most
         {
             if limit.remaining().is_zero() {
-                return Err(ClientError::new(
-                    ErrorKind::TimedOut,
-                    "earlier requests were not answered in time",
-                ));
+                return Err(not_answered_in_time());
             }
             // The earlier requests have their own time limits.
             let began = Instant::now();
@@ -78,6 +77,10 @@ impl Pool {
         let idle = connections.take_idle(context);
         Ok((Permit { pool: self, lane }, idle))
     }
+}
+
+pub(super) fn not_answered_in_time() -> ClientError {
+    ClientError::new(ErrorKind::TimedOut, "earlier requests were not answered in time")
 }
 
 impl Connections {

@@ -12,6 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::cluster::{Attempt, Cluster, oldest_for_routing};
 use super::error::{ClientError, ErrorCode, ErrorKind, check, unanswered};
 use super::metadata::{Broker, BrokerId};
+use super::produce_queue::{Answers, CONNECTION_BYTES, TopicBatches};
 use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 
 /// The position of the base offset in a batch. It isn't under the checksum.
@@ -22,9 +23,6 @@ const PRODUCER_ID: std::ops::Range<usize> = 43..51;
 
 /// All replicas in sync have to confirm the batch.
 const ALL: i16 = -1;
-
-/// A broker works on one request of a connection at a time. So a large load is spread over several, each with at least this share.
-const CONNECTION_BYTES: usize = 4 << 20;
 
 /// The default of `max.request.size`. Event Hubs closes the connection a little above it.
 const DEFAULT_REQUEST_BYTES: usize = 1_000_000;
@@ -90,7 +88,10 @@ impl Cluster {
                         Err(error) => answers.push((partition, vec![Err(error)])),
                     }
                 }
-                let send = |(leader, batches)| self.produce_at(attempt, leader, topic, batches);
+                let send = |(leader, partitions): (_, &[_])| {
+                    let own = TopicBatches { topic: topic.to_owned(), partitions: partitions.to_vec() };
+                    self.share_requests(attempt, (leader, own), |all| self.produce_at(attempt, leader, all))
+                };
                 std::thread::scope(|scope| {
                     let mut leaders = by_leader
                         .iter()
@@ -125,42 +126,37 @@ impl Cluster {
     }
 
     /// Sends several requests on one connection, since each has a limited size, and only one batch of a partition.
-    fn produce_at(
-        &self,
-        attempt: &Attempt,
-        leader: BrokerId,
-        topic: &str,
-        batches: &[(PartitionId, Vec<Bytes>)],
-    ) -> Vec<(PartitionId, Vec<Produced>)> {
-        let largest = self.max_batch_bytes(topic);
-        let contents = by_request(batches, largest + BATCH_OVERHEAD);
-        let requests: Vec<_> =
-            contents.iter().map(|content| request(attempt, topic, content.iter().copied())).collect();
+    fn produce_at(&self, attempt: &Attempt, leader: BrokerId, topics: &[TopicBatches]) -> Vec<Answers> {
+        let (mut contents, mut requests, mut oversized) = (Vec::new(), Vec::new(), None);
+        for (index, TopicBatches { topic, partitions }) in topics.iter().enumerate() {
+            let largest = self.max_batch_bytes(topic);
+            for content in by_request(partitions, largest + BATCH_OVERHEAD) {
+                oversized = oversized
+                    .or_else(|| content.iter().map(|(_, batch)| batch.len()).find(|len| *len > largest));
+                requests.push(request(attempt, topic, content.iter().copied()));
+                contents.push((index, content));
+            }
+        }
         let answers = self.ask_all(attempt, leader, &requests).map_err(|error| {
-            match contents
-                .iter()
-                .flatten()
-                .find(|(_, batch)| batch.len() > largest && error.kind() == ErrorKind::Unreachable)
-            {
-                Some((_, batch)) => error.with_advice(&format!(
-                    "A record needs {} bytes, which may exceed the broker's limit for a request",
-                    batch.len()
+            match oversized.filter(|_| error.kind() == ErrorKind::Unreachable) {
+                Some(len) => error.with_advice(&format!(
+                    "A record needs {len} bytes, which may exceed the broker's limit for a request"
                 )),
                 None => error,
             }
         });
         let address = attempt.metadata.broker(leader).map(Broker::address).unwrap_or_default();
-        let mut produced = BTreeMap::<_, Vec<_>>::new();
-        for (index, content) in contents.iter().enumerate() {
+        let mut produced = vec![BTreeMap::<_, Vec<_>>::new(); topics.len()];
+        for (index, (topic, content)) in contents.iter().enumerate() {
             let parts = answers.as_ref().map(|answers| answers.get(index).map(parts).unwrap_or_default());
             for (partition, _) in content {
-                produced.entry(*partition).or_default().push(match &parts {
+                produced[*topic].entry(*partition).or_default().push(match &parts {
                     Ok(parts) => base_offset(parts.get(partition)).map_err(|error| error.at_broker(&address)),
                     Err(error) => Err((*error).clone()),
                 });
             }
         }
-        produced.into_iter().collect()
+        produced.into_iter().map(Vec::from_iter).collect()
     }
 
     /// Asks for a new producer id and its epoch. Batches with them and with sequence numbers are written once,

@@ -187,6 +187,41 @@ fn small_writes_to_many_partitions_take_few_requests_with_write_behind() {
 }
 
 #[test]
+fn writers_of_different_partitions_share_requests_and_a_producer_id() {
+    const PARTITIONS: usize = 90;
+    const LINES: usize = 4;
+    for mode in MODES {
+        let cluster = SimulatedCluster::start(PARTITIONS, 0);
+        let Some(mounted) = Mounted::with(cluster.spec(), mode) else { return };
+        let (refused, start) = (7, Barrier::new(PARTITIONS));
+        cluster.with(|state| {
+            state.round_trip = Duration::from_millis(200);
+            state.writes.refused_value = Some(format!("{refused} 0"));
+        });
+        let write = |partition| {
+            let mut own = open(&mounted, &format!("t/{partition}/append"));
+            start.wait();
+            for line in 0..LINES {
+                own.write_all(format!("{partition} {line}\n").as_bytes()).and_then(|()| own.sync_all())?;
+            }
+            std::io::Result::Ok(())
+        };
+        thread::scope(|scope| {
+            for partition in 0..PARTITIONS {
+                scope.spawn(move || assert_eq!(write(partition).is_err(), partition == refused));
+            }
+        });
+        let lines = |partition| (0..LINES).map(move |line| format!("{partition} {line}"));
+        assert_eq!(
+            stored(&cluster),
+            Vec::from_iter((0..PARTITIONS).filter(|one| *one != refused).flat_map(lines))
+        );
+        let (requests, ids) = cluster.with(|state| (state.writes.requests, state.writes.producer_ids));
+        assert!(requests < PARTITIONS * LINES / 2 && ids == 1, "{mode}: {requests} requests, {ids} ids");
+    }
+}
+
+#[test]
 #[ignore = "waits for a time limit"]
 fn a_writer_that_waits_for_round_trips_gets_one_hint() {
     let cluster = SimulatedCluster::start(1, 0);

@@ -23,12 +23,15 @@ use crate::write::append::config::{LogConfig, fits_alone, most_uncompressed};
 use crate::write::append::load::{Packer, UNCOMPRESSED};
 use crate::write::append::repetition::SentBatch;
 use crate::write::append::send_queue::SendQueue;
-use crate::write::append::topic_producer::TopicProducer;
+use crate::write::append::topic_producer::{SharedIdentity, TopicProducer};
 
 pub use crate::write::append::topic_producer::is_content_refused;
 
 /// How old the topic's configuration may be when a file is opened for writing.
 const CONFIG_AGE: Duration = Duration::from_secs(10);
+
+/// The topic's configuration, and the time when it was requested from the cluster.
+type SharedConfig = Arc<Mutex<(ProducerConfig, Instant)>>;
 
 /// A partition of a cluster that is open for appending.
 #[derive(Debug)]
@@ -37,8 +40,8 @@ pub struct PartitionProducer {
     path: PathBuf,
     cluster: Cluster,
     chosen: ChosenConfig,
-    /// The topic's configuration, and the time when it was requested from the cluster.
-    config: Arc<Mutex<(ProducerConfig, Instant)>>,
+    config: SharedConfig,
+    identity: SharedIdentity,
     queue: Arc<SendQueue>,
     end: Mutex<Option<Offset>>,
     /// Set if this value serves one writer that doesn't wait for its records.
@@ -91,11 +94,41 @@ impl PartitionProducer {
         chosen: ChosenConfig,
     ) -> Result<Self, AppendError> {
         let config = read_config(&cluster, &name.topic, &chosen)?;
-        let config = Arc::new(Mutex::new((config, Instant::now())));
-        let mut producer = TopicProducer::new(cluster.clone(), &name.topic);
-        producer.keep_prefixes();
+        Ok(Self::sharing(
+            name,
+            path,
+            cluster,
+            chosen,
+            (Arc::new(Mutex::new((config, Instant::now()))), Arc::default()),
+        ))
+    }
+
+    /// Opens another partition of the same topic without a request. Call it only once for each partition, since they share a producer id.
+    pub(super) fn sibling(&self, name: TopicPartition, path: &Path) -> Self {
+        Self::sharing(
+            name,
+            path,
+            self.cluster.clone(),
+            self.chosen,
+            (self.config.clone(), self.identity.clone()),
+        )
+    }
+
+    /// Whether a producer with these settings may be a [`Self::sibling`].
+    pub(super) fn serves(&self, topic: &str, chosen: ChosenConfig) -> bool {
+        self.name.topic == topic && self.chosen == chosen
+    }
+
+    fn sharing(
+        name: TopicPartition,
+        path: &Path,
+        cluster: Cluster,
+        chosen: ChosenConfig,
+        (config, identity): (SharedConfig, SharedIdentity),
+    ) -> Self {
+        let producer = TopicProducer::of_partition(cluster.clone(), &name.topic, identity.clone());
         let (path, queue) = (path.to_owned(), SendQueue::new(path.to_owned(), producer));
-        Ok(Self { name, path, cluster, chosen, config, queue, end: Mutex::default(), backlog: None })
+        Self { name, path, cluster, chosen, config, identity, queue, end: Mutex::default(), backlog: None }
     }
 
     /// Returns the same producer for a writer whose records count as appended once they are in `backlog`.
@@ -106,6 +139,7 @@ impl PartitionProducer {
             cluster: self.cluster.clone(),
             chosen: self.chosen,
             config: self.config.clone(),
+            identity: self.identity.clone(),
             queue: self.queue.clone(),
             end: Mutex::default(),
             backlog: Some(backlog),

@@ -48,14 +48,18 @@ impl RemoteCluster {
         path: &Path,
         chosen: ChosenConfig,
     ) -> Result<Arc<PartitionProducer>, AppendError> {
-        let known = self.producers.lock().get(name).cloned();
-        if let Some(producer) = known {
-            producer.refresh_config()?;
-            return Ok(producer);
-        }
+        let any_of_topic = |all: &HashMap<TopicPartition, Arc<PartitionProducer>>| {
+            all.get(name).or_else(|| all.values().find(|other| other.serves(&name.topic, chosen))).cloned()
+        };
         // Not locked meanwhile, so that a slow broker delays no writers of other partitions.
-        let opened = Arc::new(PartitionProducer::open(name.clone(), path, self.cluster.clone(), chosen)?);
-        Ok(self.producers.lock().entry(name.clone()).or_insert(opened).clone())
+        let known = any_of_topic(&self.producers.lock());
+        let known = match known {
+            Some(known) => known.refresh_config().map(|()| known)?,
+            None => Arc::new(PartitionProducer::open(name.clone(), path, self.cluster.clone(), chosen)?),
+        };
+        let mut all = self.producers.lock();
+        let known = any_of_topic(&all).unwrap_or(known);
+        Ok(all.entry(name.clone()).or_insert_with(|| Arc::new(known.sibling(name.clone(), path))).clone())
     }
 
     /// Opens a topic for appending. All its writers share one producer id, since brokers keep each for a day.

@@ -8,9 +8,11 @@
 //! another id. With `enable.idempotence=false` there is no id, and a batch whose answer was lost is not sent again.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::client::{ClientError, Cluster, ErrorCode, ErrorKind, Produced};
 use crate::format::batch::Codec;
@@ -24,6 +26,12 @@ use crate::write::append::repetition;
 
 /// How many batches of a producer a broker remembers.
 pub(super) const MAX_IN_FLIGHT: usize = 5;
+
+/// A producer asks for an id itself if another one has not got theirs within this time.
+const MAX_WAIT_FOR_ID: Duration = Duration::from_secs(2);
+
+/// The first id and epoch of producers that have no partition in common. Brokers keep each id for a day.
+pub(super) type SharedIdentity = Arc<Mutex<Option<(ProducerId, i16)>>>;
 
 /// Codes of Kafka's answer to a batch.
 pub(crate) mod code {
@@ -51,6 +59,8 @@ pub(crate) struct TopicProducer {
     topic: String,
     /// The id and the epoch for partitions that have none. `None` until the cluster has given them.
     identity: Option<(ProducerId, i16)>,
+    /// Used at most once, since an id must not count from 0 again.
+    shared_identity: Option<SharedIdentity>,
     sequences: HashMap<PartitionId, Sequence>,
     /// The state of the last partition that has failed, before that failure.
     abandoned: Option<Sequence>,
@@ -92,6 +102,7 @@ impl TopicProducer {
             cluster,
             topic,
             identity: None,
+            shared_identity: None,
             sequences,
             abandoned: None,
             is_checked: false,
@@ -114,6 +125,11 @@ impl TopicProducer {
         let sequence = |count, end| Sequence { next: after(0, count), end: Some(end), ..Sequence::default() };
         let sequences = written.map(|(partition, count, end)| (partition, sequence(count, end))).collect();
         Self { identity, sequences, is_checked: true, window: usize::MAX, ..self }
+    }
+
+    /// Creates the producer of a single partition. The others of the topic may have the same id.
+    pub(super) fn of_partition(cluster: Cluster, topic: &str, identity: SharedIdentity) -> Self {
+        Self { shared_identity: Some(identity), keeps_prefixes: true, ..Self::new(cluster, topic) }
     }
 
     /// Waits for each batch from now on while a broker may have forgotten the producer. So none stores a record behind a refused one.
@@ -209,14 +225,28 @@ impl TopicProducer {
 
     /// Gives a producer id to the partitions that need one.
     fn identify(&mut self, load: &Load) -> Result<(), ClientError> {
-        for partition in load.keys().filter(|_| self.cluster.settings().is_idempotent) {
-            let sequence = self.sequences.entry(*partition).or_default();
-            if sequence.identity.or(self.identity).is_none() {
-                self.identity = Some(self.cluster.init_producer_id()?);
+        if !self.cluster.settings().is_idempotent {
+            return Ok(());
+        }
+        for partition in load.keys() {
+            let own = self.sequences.get(partition).and_then(|sequence| sequence.identity);
+            if own.or(self.identity).is_none() {
+                self.identity = Some(self.new_identity()?);
+                self.shared_identity = None;
             }
-            sequence.identity = sequence.identity.or(self.identity);
+            self.sequences.entry(*partition).or_default().identity = own.or(self.identity);
         }
         Ok(())
+    }
+
+    fn new_identity(&self) -> Result<(ProducerId, i16), ClientError> {
+        let Some(mut shared) =
+            self.shared_identity.as_ref().and_then(|shared| shared.try_lock_for(MAX_WAIT_FOR_ID))
+        else {
+            return self.cluster.init_producer_id();
+        };
+        let identity = shared.map_or_else(|| self.cluster.init_producer_id(), Ok)?;
+        Ok(*shared.insert(identity))
     }
 
     /// Returns the batches of the next round trip.

@@ -210,6 +210,7 @@ impl Shared {
             ApiKey::DescribeGroups => request.encode(&state.describe_groups(broker, request.decode())),
             ApiKey::OffsetFetch => request.encode(&groups::offsets()),
             ApiKey::InitProducerId => {
+                state.writes.producer_ids += 1;
                 request.encode(&InitProducerIdResponse::default().with_producer_id(7.into()))
             }
             ApiKey::Produce => match state.produce(&request.decode()) {

@@ -24,6 +24,7 @@ pub struct Writes {
     /// Requests wait while this is set.
     pub is_held_up: bool,
     pub requests: usize,
+    pub producer_ids: usize,
     /// The batch of each partition that can't be read yet.
     held: HashMap<i32, (Stage, Vec<Record>)>,
 }
