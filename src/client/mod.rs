@@ -72,7 +72,7 @@ mod partial;
 mod pool;
 pub(crate) mod probes;
 mod produce;
-mod produce_queue;
+pub(crate) mod produce_queue;
 mod properties;
 mod reach;
 mod registry;

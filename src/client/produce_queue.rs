@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::mpsc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
@@ -19,6 +19,9 @@ use crate::units::{Offset, PartitionId};
 
 /// A broker works on one request of a connection at a time. So a large load is spread over several, each with about this share.
 pub(super) const CONNECTION_BYTES: usize = 4 << 20;
+
+/// See [`end_of_linger`].
+const MAX_LINGER: Duration = Duration::from_millis(10);
 
 /// For each partition, the offset of each batch, or why it may not be written.
 pub(super) type Answers = Vec<(PartitionId, Vec<Result<Offset, ClientError>>)>;
@@ -44,6 +47,8 @@ struct BrokerQueue {
     callers: u64,
     /// The number of those that send now.
     senders: usize,
+    /// The number of callers that the next sender waits for, and the end of that wait.
+    expected: Option<(usize, Instant)>,
 }
 
 #[derive(Debug)]
@@ -54,7 +59,12 @@ struct Caller {
 }
 
 /// Frees a connection when it is dropped, also after a panic.
-struct Turn<'a>(&'a ProduceQueue, BrokerId);
+struct Turn<'a> {
+    all: &'a ProduceQueue,
+    broker: BrokerId,
+    callers: usize,
+    began: Instant,
+}
 
 impl ProduceQueue {
     /// Sends batches by `send`, or lets an earlier caller send them. `send` gets one entry for each topic, and answers in that order.
@@ -69,7 +79,11 @@ impl ProduceQueue {
             |error: ClientError| partitions.iter().map(|id| (*id, vec![Err(error.clone())])).collect();
         let (sender, answers) = mpsc::channel();
         match self.wait_for_turn(broker, (batches, sender), context, limit) {
-            Ok(Some((_turn, callers))) => send_together(callers, send),
+            // The turn ends before the callers get their answers, so that those who return find the next sender waiting.
+            Ok(Some((turn, callers))) => send_together(callers, |topics| {
+                let _turn = turn;
+                send(topics)
+            }),
             Ok(None) => {}
             Err(error) => return failed(error),
         }
@@ -89,15 +103,24 @@ impl ProduceQueue {
         queue.callers += 1;
         let number = queue.callers;
         queue.waiting.push_back(Caller { number, batches, answers });
+        if queue.expected.is_some_and(|(count, _)| count == queue.waiting.len()) {
+            self.changed.notify_all();
+        }
         loop {
             let queue = brokers.entry(broker).or_default();
             let Ok(place) = queue.waiting.binary_search_by_key(&number, |caller| caller.number) else {
                 return Ok(None);
             };
-            if place == 0 && queue.senders < PRODUCE_CONNECTIONS {
-                queue.senders += 1;
+            let (count, until) = queue.expected.unwrap_or((0, limit.end()));
+            let lingers = queue.waiting.len() < count && Instant::now() < until;
+            if place == 0 && queue.senders < PRODUCE_CONNECTIONS && !lingers {
+                (queue.senders, queue.expected) = (queue.senders + 1, None);
                 self.changed.notify_all();
-                return Ok(Some((Turn(self, broker), queue.take_first())));
+                let callers = queue.take_first();
+                return Ok(Some((
+                    Turn { all: self, broker, callers: callers.len(), began: Instant::now() },
+                    callers,
+                )));
             }
             if limit.remaining().is_zero() {
                 queue.waiting.remove(place);
@@ -105,7 +128,7 @@ impl ProduceQueue {
                 return Err(not_answered_in_time());
             }
             let began = Instant::now();
-            self.changed.wait_until(&mut brokers, limit.end());
+            self.changed.wait_until(&mut brokers, if lingers { until } else { limit.end() });
             context.excuse_if_limited(limit, began);
         }
     }
@@ -129,9 +152,21 @@ impl BrokerQueue {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        self.0.brokers.lock().entry(self.1).and_modify(|queue| queue.senders -= 1);
-        self.0.changed.notify_all();
+        self.all.brokers.lock().entry(self.broker).and_modify(|queue| {
+            queue.senders -= 1;
+            if self.callers > 1 {
+                queue.expected = Some((self.callers + queue.waiting.len(), end_of_linger(self.began)));
+            }
+        });
+        self.all.changed.notify_all();
     }
+}
+
+/// Returns the time until which a request waits for the writers of the one before it, which was sent at `began` and has just ended.
+///
+/// Those writers return one after the other. Without a wait the first one would go alone, and the others would lose a round trip.
+pub(crate) fn end_of_linger(began: Instant) -> Instant {
+    Instant::now() + MAX_LINGER.min(began.elapsed() / 4)
 }
 
 /// Joins the batches of each topic, sends them, and hands each caller its answers.

@@ -123,7 +123,7 @@ impl Filesystem for Adapter {
         }
         self.serve(request, Operation::Setattr, ino, reply, move |fs, answer| {
             let touched = call("setattr", ino.0, || {
-                handle.zip(size).map_or(Ok(()), |(handle, size)| fs.check_size(handle.0, size))?;
+                size.map_or(Ok(()), |size| fs.check_size(ino.0, handle.map(|handle| handle.0), size))?;
                 fs.touched(ino.0)
             });
             answer.send(touched, reply_attributes);

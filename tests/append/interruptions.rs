@@ -135,6 +135,7 @@ fn programs_that_leave_holes_or_seek_back_fail_and_store_no_blob() {
         copy("echo head > $f; truncate -s 500000 $f; echo foot >> $f"),
         copy("echo head > $f; truncate -s 500000 $f"),
         copy("truncate -s 500000 $f"),
+        r#"python3 -c 'import os; os.truncate("append.blob", 9)'"#.to_owned(),
         r#"python3 -c 'import zipfile; zipfile.ZipFile("append.blob", "w").writestr("a", "b")'"#.to_owned(),
     ] {
         assert!(!own.sh(&command).status.success(), "{command}");

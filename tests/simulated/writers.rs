@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::run_in;
 use crate::common::clock::outlast;
-use crate::common::mounted::{Mounted, wait_until};
+use crate::common::mounted::{Mounted, can_mount, has, is_root, wait_until};
 use crate::common::process::{Run, lossy};
 use crate::common::script::sh;
 use crate::common::simulated::SimulatedCluster;
@@ -99,6 +99,33 @@ fn sigkill_ends_each_writer_in_an_outage() {
         values.retain(|value| !["1", "2", "3"].contains(&value.as_str()));
         assert_eq!(values, ["first", "last"]);
     });
+}
+
+/// A mount that can't see a writer ends its `write` at any signal. Python then writes the same bytes again.
+#[test]
+fn an_interrupted_write_from_another_container_is_stored_once() {
+    if !(can_mount() && is_root() && has("unshare") && has("python3")) {
+        return;
+    }
+    let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let file = directory.path().join("m/t/0/append");
+    let script = format!(
+        "mkdir m; exec unshare --pid --fork --kill-child topicfs mount --foreground --rw {} m 2> log",
+        cluster.spec()
+    );
+    let mut mount = sh(directory.path(), &script).start();
+    wait_until("the mount appears", || file.exists());
+    cluster.with(|state| state.writes.is_held_up = true);
+    let writer = "import os, signal
+signal.signal(signal.SIGALRM, lambda *_: open(\"interrupted\", \"w\")); signal.setitimer(signal.ITIMER_REAL, 0.5, 0.5)
+os.write(1, b\"one\\n\"); os.write(1, b\"one\\n\"); signal.setitimer(signal.ITIMER_REAL, 0)";
+    let mut writer = sh(directory.path(), &format!("python3 -c '{writer}' >> m/t/0/append")).start();
+    wait_until("the write is interrupted", || directory.path().join("interrupted").exists());
+    cluster.with(|state| state.writes.is_held_up = false);
+    let status = writer.end();
+    sh(directory.path(), "umount --lazy m").succeed();
+    assert!(mount.end().success() && status.success());
+    assert_eq!(stored(&cluster), ["one", "one"]);
 }
 
 #[test]

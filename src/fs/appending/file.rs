@@ -56,6 +56,8 @@ pub(super) struct Progress {
     pub(super) torn_by: Option<String>,
     /// Why the file takes no more input.
     pub(super) failure: Option<String>,
+    /// The accepted bytes of a write that has returned `EINTR`, see [`AppendFile::note_interruption`].
+    interrupted: Option<(Fingerprint, usize)>,
     /// The number of accepted bytes.
     pub(super) position: u64,
     pub(super) waiting: Option<WaitingTime>,
@@ -125,6 +127,22 @@ impl AppendFile {
     pub(super) fn expect_write(&self, thread: u32) {
         self.note_caller(thread);
         self.progress.lock().is_write_due = true;
+    }
+
+    /// Notes the accepted bytes of a write that a signal has ended. In another container any signal does that, and the program writes
+    /// them again if it survives.
+    pub(super) fn note_interruption(&self, accepted: &[u8]) {
+        let mut progress = self.progress.lock();
+        if matches!(progress.last_caller, Some((_, None))) && !accepted.is_empty() {
+            progress.interrupted = Some((Fingerprint::of(LineFormat::Blob, accepted), accepted.len()));
+        }
+    }
+
+    /// Notes that a write begins. Returns the number of its first bytes that an interrupted one has already brought.
+    pub(super) fn begin_write(&self, bytes: &[u8]) -> Option<usize> {
+        let mut progress = self.progress.lock();
+        progress.is_write_due = false;
+        progress.interrupted.take().filter(|(accepted, _)| accepted.begins(bytes)).map(|(_, len)| len)
     }
 
     /// Notes the result of writing `bytes`. Returns whether the program has ignored a short write.

@@ -181,8 +181,11 @@ impl Writing {
         if !is_wanted() {
             return Ok(0);
         }
-        file.progress.lock().is_write_due = false;
+        let repeated = file.begin_write(bytes);
         file.check_failure()?;
+        if let Some(len) = repeated {
+            return Ok(len);
+        }
         at.map_or(Ok(()), |at| self.check_position(call, file, at))?;
         let writer = match &mut *writer {
             Some(writer) => writer,
@@ -199,6 +202,9 @@ impl Writing {
         }
         if let Some(error) = &written.refused {
             self.refusals.report(writer, error);
+        }
+        if !is_wanted() {
+            file.note_interruption(bytes.get(..written.bytes).unwrap_or_default());
         }
         match written.refused {
             Some(error) if written.bytes == 0 => Err(error.into()),

@@ -13,6 +13,7 @@ use crate::fs::names::grammar::append_format;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::waiting::IsWanted;
+use crate::view::lines::LineFormat;
 use crate::write::append::appender::AppendError;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::remote::RemoteCluster;
@@ -78,9 +79,19 @@ impl Fs {
         self.append_file(handle).inspect(|file| file.expect_write(thread));
     }
 
-    /// Fails if a program can't give an open append file this size. Only a blob has content that could change by that.
-    pub(crate) fn check_size(&self, handle: u64, size: u64) -> Result<(), FsError> {
-        self.append_file(handle).map_or(Ok(()), |file| self.writing()?.check_size(&self.call(), &file, size))
+    /// Fails if a program can't give an append file this size. Only a blob has content that could change by that.
+    pub(crate) fn check_size(&self, ino: u64, handle: Option<u64>, size: u64) -> Result<(), FsError> {
+        if let Some(file) = handle.and_then(|handle| self.append_file(handle)) {
+            return self.writing()?.check_size(&self.call(), &file, size);
+        }
+        match *self.names.inodes.get(ino)? {
+            Node::Of(_, Item::Append(LineFormat::Blob)) | Node::TopicAppend(_, LineFormat::Blob)
+                if size > 0 =>
+            {
+                Err(FsError::refused("a blob can't be extended by its name; write it from start to end"))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns a new inode if a name is that of an append file. Doesn't access the source.

@@ -7,10 +7,11 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use crate::client::produce_queue::end_of_linger;
 use crate::storage::files::disk;
 use crate::units::Timestamp;
 use crate::write::append::appender::AppendError;
@@ -22,9 +23,6 @@ use crate::write::append::topic_producer::{MAX_IN_FLIGHT, TopicProducer};
 
 /// The most bytes of several writes in one round.
 const ROUND_BYTES: usize = 16 << 20;
-/// The writers of a round return one after the other. The next round waits for them, for a quarter of a round trip but no longer than
-/// this. Otherwise the first one would go alone, and each writer would need two round trips for a line.
-const MAX_LINGER: Duration = Duration::from_millis(10);
 /// A parcel of this size is worth a round of its own.
 const WORTH_A_ROUND: usize = 64 << 10;
 /// The memory of a parcel apart from its records, roughly.
@@ -173,8 +171,7 @@ impl SendQueue {
         // After a panic, the parcels are dropped, which fails their writers. The others must not wait forever.
         let unconfirmed = MutexGuard::unlocked(state, || catch_unwind(AssertUnwindSafe(send)));
         state.unconfirmed = unconfirmed.ok().flatten().map(Arc::new);
-        let linger = MAX_LINGER.min(began.elapsed() / 4);
-        state.expected = Some((count + state.parcels.len(), Instant::now() + linger));
+        state.expected = Some((count + state.parcels.len(), end_of_linger(began)));
         state.is_sending = false;
         self.round_ended.notify_all();
     }
