@@ -17,7 +17,7 @@ use crate::format::record::{Record, TimestampType};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// For batches that were made here, or were read within the user's limits.
-const NO_LIMITS: Limits = Limits { max_batch_bytes: usize::MAX, max_decoded_bytes: i32::MAX as usize };
+const NO_LIMITS: Limits = Limits { max_batch_bytes: usize::MAX, max_decoded_bytes: (1 << 31) - 1 };
 
 /// A batch on its way to a log. Its checksum is only valid after [`Self::for_broker`] or [`Self::for_log`].
 #[derive(Debug, Clone)]

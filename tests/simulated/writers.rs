@@ -11,7 +11,7 @@ use crate::common::clock::outlast;
 use crate::common::mounted::{Mounted, can_mount, has, is_root, wait_until};
 use crate::common::process::{Run, lossy};
 use crate::common::script::sh;
-use crate::common::simulated::SimulatedCluster;
+use crate::common::simulated::{Log, SimulatedCluster};
 
 const MODES: [&str; 2] = ["append", "append,write_behind"];
 const FILES: [&str; 2] = ["t/0/append", "t/append"];
@@ -23,7 +23,7 @@ fn open(mounted: &Mounted, file: &str) -> File {
 /// Returns the values of all partitions, one partition after the other.
 fn stored(cluster: &SimulatedCluster) -> Vec<String> {
     cluster.with(|state| {
-        let records = state.logs.iter().flat_map(|log| log.records());
+        let records = state.logs.iter().flat_map(Log::records);
         records.map(|record| lossy(record.value.as_ref().unwrap())).collect()
     })
 }
@@ -163,7 +163,7 @@ fn write_behind_stores_a_prefix_and_tells_of_the_rest() {
         };
         let (mut writer, mut other) = (open(&mounted, &format!("{file}.jsonl")), open(&mounted, file));
         cluster.with(|state| {
-            (state.writes.refused_value, state.writes.is_held_up) = (Some(refused.to_string()), true)
+            (state.writes.refused_value, state.writes.is_held_up) = (Some(refused.to_string()), true);
         });
         for number in 0..300 {
             writer.write_all(format!("{{\"value\":\"{number}\",\"timestamp\":1}}\n").as_bytes()).unwrap();
@@ -220,6 +220,7 @@ fn writers_of_different_partitions_share_requests_and_a_producer_id() {
     for mode in MODES {
         let cluster = SimulatedCluster::start(PARTITIONS, 0);
         let Some(mounted) = Mounted::with(cluster.spec(), mode) else { return };
+        assert_eq!(run_in(&mounted, "echo first >> $M/t/0/append").0, 0);
         let (refused, start) = (7, Barrier::new(PARTITIONS));
         cluster.with(|state| {
             state.round_trip = Duration::from_millis(200);
@@ -240,7 +241,7 @@ fn writers_of_different_partitions_share_requests_and_a_producer_id() {
         });
         let lines = |partition| (0..LINES).map(move |line| format!("{partition} {line}"));
         assert_eq!(
-            stored(&cluster),
+            stored(&cluster)[1..],
             Vec::from_iter((0..PARTITIONS).filter(|one| *one != refused).flat_map(lines))
         );
         let (requests, ids) = cluster.with(|state| (state.writes.requests, state.writes.producer_ids));

@@ -73,7 +73,7 @@ pub struct ChosenConfig {
 pub struct Producing<'a> {
     producer: &'a PartitionProducer,
     /// The next batch, without compression.
-    builder: BatchBuilder,
+    builder: Box<BatchBuilder>,
     unconfirmed: Option<Arc<SentBatch>>,
     config: ProducerConfig,
     /// The largest batch that fits into a request.
@@ -185,7 +185,7 @@ impl PartitionProducer {
     pub fn begin(&self, now: Timestamp) -> Producing<'_> {
         Producing {
             producer: self,
-            builder: BatchBuilder::new(UNCOMPRESSED),
+            builder: Box::new(BatchBuilder::new(UNCOMPRESSED)),
             unconfirmed: self.queue.unconfirmed(),
             config: self.config(),
             request_room: self.cluster.max_batch_bytes(&self.name.topic),
@@ -278,7 +278,7 @@ impl Producing<'_> {
         if self.builder.is_empty() {
             return Ok(());
         }
-        let builder = std::mem::replace(&mut self.builder, BatchBuilder::new(UNCOMPRESSED));
+        let builder = std::mem::replace(&mut *self.builder, BatchBuilder::new(UNCOMPRESSED));
         let packer =
             Packer::with(self.config.compression, self.config.max_batch_bytes.min(self.request_room));
         let batch = packer.with_batch(self.producer.name.partition, builder);
