@@ -339,6 +339,11 @@ fn a_live_cluster_refuses_what_a_directory_refuses() {
     let mut open = fs::OpenOptions::new().append(true).open(mount.path("small/0/append")).unwrap();
     open.write_all(b"fits\n").unwrap();
     kafka.run(&["configure", &boot, "small", "max.message.bytes=200"]);
+    // So far only the controller has the change. The broker shows each update before it applies it to its logs, and the first topic
+    // may come in the same update. So only the second one proves that the limit is in force.
+    for topic in ["later", "later-still"] {
+        kafka.run(&["create", &boot, topic, "1"]);
+    }
     let long = format!("{}\n", "y".repeat(400));
     assert_eq!(open.write_all(long.as_bytes()).unwrap_err().raw_os_error(), Some(libc::EMSGSIZE));
     open.write_all(b"fits too\n").unwrap();
