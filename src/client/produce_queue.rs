@@ -1,7 +1,7 @@
 //! Lets producers of different partitions share requests, when all connections for `Produce` to their broker are busy.
 //!
 //! A connection takes a round trip for each caller, so a thousand callers would wait longer than their time limit. Here they wait in
-//! order, and the first one takes the batches of those behind it along. Nothing is repeated, so a partition that fails delays no other.
+//! order, and the first one takes the batches of those behind it along. Retries are left to each caller, so they delay no other.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::mpsc;

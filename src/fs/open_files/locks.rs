@@ -27,7 +27,7 @@ pub(crate) enum LockFamily {
     Fcntl,
 }
 
-/// What an owner has of a range.
+/// The type of a lock: `F_UNLCK`, `F_RDLCK` or `F_WRLCK`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LockMode {
     Unlocked,
