@@ -1,6 +1,7 @@
 //! The cleaner removes values and then their tombstones, between two fetches. No deleted key shows a value, and no other key is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -119,13 +120,16 @@ fn clean_twice(log: &mut Log) {
     log.compact(|record| record.offset < active && record.value.is_none());
 }
 
-/// Returns `None` if the key has no value.
+/// Returns `None` if the key has no value. The name is looked up only once, since the cleaner may remove a deleted key between two look-ups.
 fn value_in(fs: &Fs, path: &str) -> Option<Vec<u8>> {
-    match fs.resolve(path) {
-        Ok(_) => Some(text(fs, path).into_bytes()),
-        Err(error) if error.errno() == libc::ENOENT => None,
+    let node = match fs.resolve(path) {
+        Ok(node) => node,
+        Err(error) if error.errno() == libc::ENOENT => return None,
         Err(error) => panic!("{path}: {error}"),
-    }
+    };
+    let mut value = Vec::new();
+    fs.read_whole(&node, |piece| value.write_all(piece)).unwrap_or_else(|error| panic!("{path}: {error}"));
+    Some(value)
 }
 
 #[test]
