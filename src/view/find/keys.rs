@@ -234,7 +234,9 @@ impl Snapshot {
                 wanted.hashes().into_iter().map(|hash| snapshot.first(entries, bounds, hash, wanted));
             Ok(firsts.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().min())
         })?;
-        Ok(start.map(|start| KeyRange { key, offsets: start..end }))
+        // The first search has found a record, so it was removed since. A newer one may have replaced it.
+        let start = start.ok_or_else(|| self.partition.stale())?;
+        Ok(Some(KeyRange { key, offsets: start..end }))
     }
 
     /// Returns the offset and the key's bytes of a value that no later record with the same bytes replaces.
