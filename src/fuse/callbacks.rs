@@ -220,7 +220,12 @@ impl Filesystem for Adapter {
                 }
                 Ok(u32::try_from(written).unwrap_or(u32::MAX))
             });
-            answer.send(written, ReplyWrite::written);
+            let Some(reply) = answer.take() else { return };
+            fs.note_answered_write(handle.0);
+            match written {
+                Ok(len) => reply.written(len),
+                Err(errno) => reply.error(errno),
+            }
         };
         count_request(Operation::Write);
         self.fs.expect_write(handle.0, request.pid());

@@ -15,6 +15,7 @@ use crate::common::simulated::{Log, SimulatedCluster};
 
 const MODES: [&str; 2] = ["append", "append,write_behind"];
 const FILES: [&str; 2] = ["t/0/append", "t/append"];
+const INTERRUPTION_WARNING: &str = "a signal has interrupted a write";
 
 fn open(mounted: &Mounted, file: &str) -> File {
     OpenOptions::new().append(true).open(mounted.path(file)).unwrap()
@@ -104,28 +105,73 @@ fn sigkill_ends_each_writer_in_an_outage() {
 /// A mount that can't see a writer ends its `write` at any signal. Python then writes the same bytes again.
 #[test]
 fn an_interrupted_write_from_another_container_is_stored_once() {
+    const TWICE: &str = "os.write(file, b'one\\n'); os.write(file, b'one\\n')";
+    for (options, flags) in [("append", "0"), ("append", "os.O_DSYNC"), ("append,write_behind", "os.O_DSYNC")]
+    {
+        let Some((lines, log)) = write_with_interruptions(options, flags, TWICE) else { return };
+        assert!(
+            lines == ["one", "one"] && !log.contains(INTERRUPTION_WARNING),
+            "{options} {flags}: {lines:?} {log}"
+        );
+    }
+}
+
+#[test]
+fn an_interrupted_write_that_is_not_repeated_at_once_causes_a_warning() {
+    // Unlike `os.write`, the C function returns after a signal.
+    const GIVES_UP: &str = "ctypes.CDLL(None).write(file, b'one\\n', 4); os.write(file, b'two\\n')";
+    let Some((lines, log)) = write_with_interruptions("append", "0", GIVES_UP) else { return };
+    assert!(lines == ["one", "two"] && log.contains(INTERRUPTION_WARNING), "{lines:?} {log}");
+}
+
+/// Runs Python code that writes to `file`, while the broker waits until two requests are interrupted. The mount can't see the writer.
+/// Returns the stored lines and the mount's log.
+fn write_with_interruptions(options: &str, flags: &str, code: &str) -> Option<(Vec<String>, String)> {
     if !(can_mount() && is_root() && has("unshare") && has("python3")) {
-        return;
+        return None;
     }
     let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
-    let file = directory.path().join("m/t/0/append");
+    let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).unwrap_or_default();
     let script = format!(
-        "mkdir m; exec unshare --pid --fork --kill-child topicfs mount --foreground --rw {} m 2> log",
+        "mkdir m; exec unshare --pid --fork --kill-child topicfs mount --foreground -o {options},cluster_timeout=10m {} m 2> log",
         cluster.spec()
     );
     let mut mount = sh(directory.path(), &script).start();
-    wait_until("the mount appears", || file.exists());
+    wait_until("the mount appears", || directory.path().join("m/t/0/append").exists());
     cluster.with(|state| state.writes.is_held_up = true);
-    let writer = "import os, signal
-signal.signal(signal.SIGALRM, lambda *_: open(\"interrupted\", \"w\")); signal.setitimer(signal.ITIMER_REAL, 0.5, 0.5)
-os.write(1, b\"one\\n\"); os.write(1, b\"one\\n\"); signal.setitimer(signal.ITIMER_REAL, 0)";
-    let mut writer = sh(directory.path(), &format!("python3 -c '{writer}' >> m/t/0/append")).start();
-    wait_until("the write is interrupted", || directory.path().join("interrupted").exists());
+    let writer = format!(
+        "import ctypes, os, signal
+file = os.open('m/t/0/append', os.O_WRONLY | os.O_APPEND | {flags})
+signal.signal(signal.SIGALRM, lambda *_: os.write(1, b'x')); signal.setitimer(signal.ITIMER_REAL, 0.5, 0.5)
+{code}; signal.setitimer(signal.ITIMER_REAL, 0)"
+    );
+    std::fs::write(directory.path().join("writer.py"), writer).unwrap();
+    let mut writer = sh(directory.path(), "python3 writer.py > signals").start();
+    wait_until("two writes are interrupted", || read("signals").len() >= 2);
     cluster.with(|state| state.writes.is_held_up = false);
     let status = writer.end();
     sh(directory.path(), "umount --lazy m").succeed();
-    assert!(mount.end().success() && status.success());
-    assert_eq!(stored(&cluster), ["one", "one"]);
+    assert!(mount.end().success() && status.success(), "{}", read("log"));
+    Some((stored(&cluster), read("log")))
+}
+
+/// This is the manual's advice for `xargs`. The buffers of `sed` end within lines.
+#[test]
+fn parallel_jobs_that_open_the_file_themselves_tear_no_line() {
+    const LINES: usize = 2000;
+    each_mount("", |cluster, mounted, file| {
+        let script = format!(
+            r#"export M; seq 4 | xargs -n 1 -P 4 sh -c 'seq {LINES} | sed "s/^/job $1 line /" >> "$M/{file}"' sh"#
+        );
+        assert_eq!(run_in(mounted, &script), (0, String::new(), String::new()));
+        let lines = stored(cluster);
+        assert_eq!(lines.len(), 4 * LINES);
+        for job in 1..=4 {
+            let prefix = format!("job {job} line ");
+            let numbers = lines.iter().filter_map(|line| line.strip_prefix(&prefix)?.parse::<usize>().ok());
+            assert!(numbers.eq(1..=LINES), "{file}, job {job}");
+        }
+    });
 }
 
 #[test]

@@ -56,11 +56,21 @@ pub(super) struct Progress {
     pub(super) torn_by: Option<String>,
     /// Why the file takes no more input.
     pub(super) failure: Option<String>,
-    /// The accepted bytes of a write that has returned `EINTR`, see [`AppendFile::note_interruption`].
-    interrupted: Option<(Fingerprint, usize)>,
+    /// The accepted bytes of a write whose caller has no result yet, see [`AppendFile::note_unanswered`].
+    unanswered: Option<(Fingerprint, usize)>,
     /// The number of accepted bytes.
     pub(super) position: u64,
     pub(super) waiting: Option<WaitingTime>,
+}
+
+/// How a write relates to the one before it.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum WriteKind {
+    New,
+    /// An interrupted write has already brought this many of its first bytes.
+    Repeats(usize),
+    /// It has other bytes than the interrupted write before it.
+    FollowsInterrupted,
 }
 
 /// The writes of one open file since a time.
@@ -129,20 +139,33 @@ impl AppendFile {
         self.progress.lock().is_write_due = true;
     }
 
-    /// Notes the accepted bytes of a write that a signal has ended. In another container any signal does that, and the program writes
-    /// them again if it survives.
-    pub(super) fn note_interruption(&self, accepted: &[u8]) {
+    /// Remembers the accepted bytes of a write until [`Self::note_answer`], if the caller is in another container. Any signal may
+    /// end its wait with `EINTR`, and it writes the bytes again if it survives.
+    pub(super) fn note_unanswered(&self, accepted: &[u8]) {
         let mut progress = self.progress.lock();
         if matches!(progress.last_caller, Some((_, None))) && !accepted.is_empty() {
-            progress.interrupted = Some((Fingerprint::of(LineFormat::Blob, accepted), accepted.len()));
+            progress.unanswered = Some((Fingerprint::of(LineFormat::Blob, accepted), accepted.len()));
         }
     }
 
-    /// Notes that a write begins. Returns the number of its first bytes that an interrupted one has already brought.
-    pub(super) fn begin_write(&self, bytes: &[u8]) -> Option<usize> {
+    /// Notes that the caller of the last write gets its result.
+    pub(super) fn note_answer(&self) {
+        self.progress.lock().unanswered = None;
+    }
+
+    /// Notes that a write begins, and compares it with an interrupted one.
+    pub(super) fn begin_write(&self, bytes: &[u8]) -> WriteKind {
         let mut progress = self.progress.lock();
         progress.is_write_due = false;
-        progress.interrupted.take().filter(|(accepted, _)| accepted.begins(bytes)).map(|(_, len)| len)
+        match progress.unanswered {
+            None => WriteKind::New,
+            // This write may be interrupted too, so the bytes stay unanswered.
+            Some((accepted, len)) if accepted.begins(bytes) => WriteKind::Repeats(len),
+            Some(_) => {
+                progress.unanswered = None;
+                WriteKind::FollowsInterrupted
+            }
+        }
     }
 
     /// Notes the result of writing `bytes`. Returns whether the program has ignored a short write.

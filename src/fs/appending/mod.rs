@@ -10,7 +10,7 @@
 //!
 //! | callback of FUSE | call |
 //! |---|---|
-//! | write | `Fs::write`; with `O_SYNC` or `O_DSYNC` `Fs::sync_written` after it |
+//! | write | `Fs::write`; with `O_SYNC` or `O_DSYNC` `Fs::sync_written` after it; `Fs::note_answered_write` before the reply |
 //! | fsync | `Fs::fsync` |
 //! | fsyncdir | `Fs::fsync_directory` |
 //! | flush | `Fs::note_close` and `Fs::check_at_close`: it comes at each close of a descriptor, also of one that a child process had, so it ends no record |
@@ -44,6 +44,7 @@ use parking_lot::Mutex;
 
 use crate::decode::Encoder;
 use crate::fs::appending::cleaner::Cleaner;
+use crate::fs::appending::file::WriteKind;
 use crate::fs::appending::refusals::{Audience, Destination, Refusals};
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::call::Call;
@@ -69,6 +70,8 @@ use crate::write::append::topic_log::TopicLog;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often checkpoint files are written. Brokers use the same interval.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
+const INTERRUPTED_WRITE: &str = "a signal has interrupted a write, but its bytes were accepted. The next write has other \
+    bytes. If the program repeats the first ones later, they are stored twice";
 
 /// The data directories, or the live cluster, that a mount appends to.
 #[derive(Debug)]
@@ -181,10 +184,14 @@ impl Writing {
         if !is_wanted() {
             return Ok(0);
         }
-        let repeated = file.begin_write(bytes);
+        let kind = file.begin_write(bytes);
         file.check_failure()?;
-        if let Some(len) = repeated {
-            return Ok(len);
+        match kind {
+            WriteKind::New => {}
+            WriteKind::Repeats(len) => return Ok(len),
+            WriteKind::FollowsInterrupted => {
+                tracing::warn!(partition = %file.destination.path(call).display(), "{INTERRUPTED_WRITE}");
+            }
         }
         at.map_or(Ok(()), |at| self.check_position(call, file, at))?;
         let writer = match &mut *writer {
@@ -203,9 +210,7 @@ impl Writing {
         if let Some(error) = &written.refused {
             self.refusals.report(writer, error);
         }
-        if !is_wanted() {
-            file.note_interruption(bytes.get(..written.bytes).unwrap_or_default());
-        }
+        file.note_unanswered(bytes.get(..written.bytes).unwrap_or_default());
         match written.refused {
             Some(error) if written.bytes == 0 => Err(error.into()),
             _ => Ok(written.bytes),

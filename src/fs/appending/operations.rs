@@ -79,6 +79,11 @@ impl Fs {
         self.append_file(handle).inspect(|file| file.expect_write(thread));
     }
 
+    /// Notes that the caller of a write gets its result. Call this once the request can't be interrupted, and before the reply is sent.
+    pub(crate) fn note_answered_write(&self, handle: u64) {
+        self.append_file(handle).inspect(|file| file.note_answer());
+    }
+
     /// Fails if a program can't give an append file this size. Only a blob has content that could change by that.
     pub(crate) fn check_size(&self, ino: u64, handle: Option<u64>, size: u64) -> Result<(), FsError> {
         if let Some(file) = handle.and_then(|handle| self.append_file(handle)) {
