@@ -177,30 +177,81 @@ fn a_cached_record_is_not_committed_by_the_next_marker_when_its_own_is_gone() {
     assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [0, 3]);
 }
 
-#[test]
-fn an_open_file_does_not_take_a_deleted_transaction_for_aborted() {
-    let cluster = SimulatedCluster::start(1, 0);
-    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+/// Caches a run with an open transaction at offset 1. Then that is committed, and retention moves the log start behind it. The gap at 4
+/// shows that the topic is compacted, so the marker at 3 might be that of a later transaction.
+fn delete_a_cached_transaction(cluster: &SimulatedCluster, start: i64, cache_log: impl FnOnce()) {
     cluster.with(|state| {
         state.logs[0].append(vec![keyed(0, "a")]);
         state.logs[0].append_batch(in_transaction(keyed(1, "b")));
+        state.logs[0].append(vec![keyed(2, "c")]);
         state.logs[0].open_from = Some(1);
     });
-    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1]);
-    let mut reader = File::open(mounted.path("t/0@committed/log.jsonl")).unwrap();
-    assert_eq!(offsets(read_to_string(&mut reader).unwrap()), [0]);
+    cache_log();
     cluster.with(|state| {
         let log = &mut state.logs[0];
-        log.append_batch(Plan::marker(2, 7, true));
-        log.append(vec![keyed(4, "c")]);
+        log.append_batch(Plan::marker(3, 7, true));
+        log.append(vec![keyed(5, "d")]);
         log.open_from = None;
-        log.delete_before(2);
+        log.delete_before(start);
     });
     outlast(PROMISED_AGE);
-    assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [4]);
-    match read_to_string(&mut reader) {
-        Ok(later) => assert_eq!(offsets(later), [1, 4]),
-        Err(error) => assert_eq!(error.raw_os_error(), Some(libc::ESTALE)),
+}
+
+#[test]
+fn an_open_file_does_not_take_a_deleted_transaction_for_aborted() {
+    // With the log start at 2, new readers still need the run that has the transaction.
+    for (start, kept) in [(2, &[2, 5][..]), (3, &[5])] {
+        for path in ["t/0@committed/log.jsonl", "t/0@committed/tail.jsonl", "t/all@committed/tail.jsonl"] {
+            let cluster = SimulatedCluster::start(1, 0);
+            let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+            let mut reader = None;
+            delete_a_cached_transaction(&cluster, start, || {
+                assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1, 2]);
+                let reader = reader.insert(File::open(mounted.path(path)).unwrap());
+                assert_eq!(offsets(read_to_string(reader).unwrap()), [0]);
+            });
+            assert_eq!(printed_offsets(&mounted, &format!("cat $M/{path}")), kept, "{path}");
+            match read_to_string(reader.unwrap()) {
+                Ok(later) => assert_eq!(offsets(later), [1, 2, 5], "{path}, {start}"),
+                Err(error) => assert_eq!(error.raw_os_error(), Some(libc::ESTALE)),
+            }
+        }
+    }
+}
+
+#[test]
+fn a_deleted_transaction_in_the_cache_fails_no_new_reader() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let mut other = None;
+    delete_a_cached_transaction(&cluster, 2, || {
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1, 2]);
+        let other = other.insert(File::open(mounted.path("t/0@committed/tail.jsonl")).unwrap());
+        assert_eq!(offsets(read_to_string(other).unwrap()), [0]);
+    });
+    let names =
+        ["tail", "log", "table", "tail-9", "head-9", "by-offset/0..", "by-offset/0..6", "by-time/1970.."];
+    for name in names {
+        assert_eq!(
+            printed_offsets(&mounted, &format!("cat $M/t/0@committed/{name}.jsonl")),
+            [2, 5],
+            "{name}"
+        );
+    }
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/all@committed/log.jsonl"), [2, 5]);
+    assert_eq!(printed_offsets(&mounted, "sed 2q $M/t/0@committed/by-offset/0../follow.jsonl"), [2, 5]);
+    assert!(mounted.log().contains("was deleted before its marker was read"), "{}", mounted.log());
+
+    for words in ["cat", "cat --from 0", "cat --from 1970-01-01", "tail", "head"] {
+        let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+        let run = |words: &str| {
+            let script = format!("topicfs {words} --format jsonl {} t", cluster.spec());
+            let (code, output, said) = bash(directory.path(), &script);
+            assert_eq!(code, 0, "{words}: {said}");
+            offsets(output)
+        };
+        delete_a_cached_transaction(&cluster, 2, || assert_eq!(run("cat"), [0, 1, 2]));
+        assert_eq!(run(&format!("{words} --committed")), [2, 5], "{words}");
     }
 }
 

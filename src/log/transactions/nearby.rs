@@ -6,6 +6,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -32,24 +33,40 @@ const MIXED: &str = "the leader of a compacted partition has changed since some 
 
 /// The scans that began at the segments which were read last.
 #[derive(Debug)]
-pub struct NearbyTransactions(Mutex<(LruCache<SegmentUid, ScanState>, Confirmations)>);
+pub struct NearbyTransactions {
+    scans: Mutex<(LruCache<SegmentUid, ScanState>, Confirmations)>,
+    /// See [`Self::expired_below`]. It is outside the lock, since a scan may wait for a broker.
+    expired_below: Arc<AtomicI64>,
+}
 
 #[derive(Debug)]
 struct Confirmations {
-    /// The first offsets of transactions that a cluster still had after a later segment was fetched. A repeated scan must not ask
+    /// Whether a cluster had lost the transaction with a first offset, after a later segment was fetched. A repeated scan must not ask
     /// again, since another answer would change the bytes of a file.
-    present: LruCache<(Offset, SegmentId), ()>,
+    is_gone: LruCache<(Offset, SegmentId), bool>,
+    expired_below: Arc<AtomicI64>,
     has_warned: bool,
 }
 
 impl Default for NearbyTransactions {
     fn default() -> Self {
-        let confirmed = Confirmations { present: bounded::lru(KEPT_CONFIRMATIONS), has_warned: false };
-        Self(Mutex::new((bounded::lru(KEPT_SEGMENTS), confirmed)))
+        let expired_below = Arc::new(AtomicI64::new(i64::MIN));
+        let confirmed = Confirmations {
+            is_gone: bounded::lru(KEPT_CONFIRMATIONS),
+            expired_below: expired_below.clone(),
+            has_warned: false,
+        };
+        Self { scans: Mutex::new((bounded::lru(KEPT_SEGMENTS), confirmed)), expired_below }
     }
 }
 
 impl NearbyTransactions {
+    /// Returns the offset below which the outcomes may hide committed records, since retention has deleted them before their marker
+    /// was read. It is at most the log start.
+    pub(crate) fn expired_below(&self) -> Offset {
+        Offset(self.expired_below.load(Ordering::Relaxed))
+    }
+
     /// Returns outcomes that are right for the batches of `segment` below `last_stable`.
     ///
     /// # Errors
@@ -72,7 +89,7 @@ impl NearbyTransactions {
         sidecars: Option<&Sidecars>,
     ) -> Result<Arc<TransactionOutcomes>, LogError> {
         let needed = last_stable.min(segment.next_segment_offset());
-        let (scans, confirmed) = &mut *self.0.lock();
+        let (scans, confirmed) = &mut *self.scans.lock();
         let state = scans.get_or_insert_mut(segment.uid, ScanState::default);
         if state.outcomes.last_stable() >= needed {
             return Ok(state.outcomes.clone());
@@ -139,7 +156,7 @@ fn hide_cleaned(
 ) -> Result<(), LogError> {
     let end = segment.next_segment_offset();
     let mut open = outcomes.open();
-    open.retain(|txn| txn.first < end && confirmed.present.get(&(txn.first, next)).is_none());
+    open.retain(|txn| txn.first < end && confirmed.is_gone.get(&(txn.first, next)) != Some(&false));
     if open.is_empty() {
         return Ok(());
     }
@@ -148,41 +165,51 @@ fn hide_cleaned(
         Some(_) => partition.removed_among(open.iter().map(|txn| txn.first), Recheck::InDoubt)?,
         None => RoaringTreemap::new(),
     };
-    let is_gone = |txn: &OpenTxn| -> Result<bool, LogError> {
+    let is_all_gone = |txn: &OpenTxn| -> Result<bool, LogError> {
         let offsets = offsets_of(txn, segment)?;
         Ok(partition.removed_among(offsets.iter().copied(), Recheck::All)?.len() == offsets.len() as u64)
     };
     for txn in &open {
-        if gone.contains(txn.first.0.cast_unsigned()) && is_gone(txn)? {
-            check_not_expired(partition, segment, txn)?;
+        let is_known = confirmed.is_gone.contains(&(txn.first, next));
+        let is_gone = is_known || gone.contains(txn.first.0.cast_unsigned()) && is_all_gone(txn)?;
+        if is_gone && !is_known {
+            confirmed.check_not_expired(partition, segment, txn)?;
+        }
+        confirmed.is_gone.put((txn.first, next), is_gone);
+        if is_gone {
             let OpenTxn { producer, epoch, since: timestamp, .. } = *txn;
             let abort =
                 TxnEvent { kind: TxnEventKind::Abort, producer, epoch, offset: end.plus(-1), timestamp };
             Arc::make_mut(outcomes).apply(&abort);
-        } else {
-            confirmed.present.put((txn.first, next), ());
-            if compaction.is_mixed && !std::mem::replace(&mut confirmed.has_warned, true) {
-                tracing::warn!("{}: {MIXED}", partition.name);
-            }
+        } else if compaction.is_mixed && !std::mem::replace(&mut confirmed.has_warned, true) {
+            tracing::warn!("{}: {MIXED}", partition.name);
         }
     }
     Ok(())
 }
 
-/// Fails if retention has deleted the records of a transaction, since they may have been committed. New readers need a segment that
-/// reaches beyond the log start, so that one only causes a warning.
-fn check_not_expired(partition: &Partition, segment: &Segment, txn: &OpenTxn) -> Result<(), LogError> {
-    let (start, first) = (partition.log_start()?, txn.first);
-    if segment.next_segment_offset() <= start {
-        return Err(segment.stale());
+impl Confirmations {
+    /// Fails if retention has deleted the records of a transaction, since they may have been committed. New readers need a segment
+    /// that reaches beyond the log start. So there only the earlier readers fail, see [`NearbyTransactions::expired_below`].
+    fn check_not_expired(
+        &self,
+        partition: &Partition,
+        segment: &Segment,
+        txn: &OpenTxn,
+    ) -> Result<(), LogError> {
+        let (start, first) = (partition.log_start()?, txn.first);
+        if segment.next_segment_offset() <= start {
+            return Err(segment.stale());
+        }
+        if first < start {
+            self.expired_below.fetch_max(start.0, Ordering::Relaxed);
+            tracing::warn!(
+                "{}: the transaction at offset {first} was deleted before its marker was read. Readers that began earlier don't get its records",
+                partition.name
+            );
+        }
+        Ok(())
     }
-    if first < start {
-        tracing::warn!(
-            "{}: the transaction at offset {first} was deleted before its marker was read. Readers that began earlier don't get its records",
-            partition.name
-        );
-    }
-    Ok(())
 }
 
 /// Returns the offsets of the batches that an open transaction has in a segment.

@@ -320,6 +320,9 @@ impl RecordFile {
                 }
             }
             part_start += self.part_len(snapshot, &part)?;
+            if part_start >= at {
+                snapshot.check_transactions_from(part.from)?;
+            }
             if part_start >= at && self.fails_behind(snapshot, &part)? {
                 let segment = &part.map.segment;
                 return if out.len() > begun {
@@ -420,6 +423,7 @@ impl RecordFile {
                 }
                 extended => extended?,
             }
+            snapshot.check_transactions_from(part.from)?;
             if let Some(behind) = self.failure_at(snapshot, map, at) {
                 return Err(damaged(&map.segment, behind));
             }

@@ -139,10 +139,13 @@ impl Passing {
         walk: &mut Walk,
         left: &mut u64,
     ) -> Result<Step, LogError> {
-        match walk.map.clone() {
-            None => self.next_segment(snapshot, walk, left),
-            Some((map, stop)) => self.next_block(snapshot, walk, left, &map, stop),
-        }
+        let from = walk.finished_to;
+        let step = match walk.map.clone() {
+            None => self.next_segment(snapshot, walk, left)?,
+            Some((map, stop)) => self.next_block(snapshot, walk, left, &map, stop)?,
+        };
+        snapshot.check_transactions_from(from)?;
+        Ok(step)
     }
 
     /// Finds the next segment that may have records to select, or makes a step towards it.

@@ -273,6 +273,17 @@ impl Snapshot {
             .map(Some)
     }
 
+    /// Fails if the records from `from` on may lack a committed transaction that retention has deleted. Call it after
+    /// [`Self::visibility`] of their segment.
+    pub(in crate::view) fn check_transactions_from(&self, from: Offset) -> Result<(), LogError> {
+        let is_in_doubt = self.scans_nearby() && from < self.nearby_transactions().expired_below();
+        // A truncation may have moved the log start back.
+        if is_in_doubt && from < self.partition.log_start()? {
+            return Err(self.partition.stale());
+        }
+        Ok(())
+    }
+
     /// Returns the reader for the batches of `segment`, see [`Self::visibility`]. `format` is the one in which the caller renders.
     pub(crate) fn reader<'a>(
         &'a self,
