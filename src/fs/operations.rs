@@ -89,7 +89,7 @@ impl Fs {
         let reservations = &self.names.reservations;
         if call.source.on_demand().is_some() && renewal::is_file_of_partitions(&node) {
             renewal::forget_outdated(self, &call, &node);
-            reservations.reserve(caller, None, Node::clone(&node));
+            renewal::reserve_for_opening(self, &call, caller, &node);
         }
         let _running = reservations.begin_request(caller, &node);
         let course = self.open_files.name_followers.course(&call, caller, &node);

@@ -22,6 +22,8 @@ use crate::units::{Offset, PartitionId};
 /// program has a file of the topic open, or is about to open one.
 pub(super) fn forget_outdated(fs: &Fs, call: &Call<'_>, node: &Node) {
     let Some(topic) = node.topic().filter(|_| call.source.on_demand().is_some()) else { return };
+    let of_topic = call.of_topic(topic);
+    let _one_at_a_time = of_topic.renewal.lock();
     // An `open` ends its reservation after it has added its handle.
     if fs.names.reservations.has_file_of(topic) || !open_in(fs, topic).is_empty() {
         return;
@@ -30,6 +32,14 @@ pub(super) fn forget_outdated(fs: &Fs, call: &Call<'_>, node: &Node) {
         Some(key) => call.view(key).iter().for_each(|view| view.partition.forget_outdated()),
         None => call.tree().topics.get(&**topic).into_iter().flatten().for_each(|one| one.forget_outdated()),
     }
+}
+
+/// Keeps [`forget_outdated`] from dropping the records of a file that the thread `caller` is opening.
+pub(super) fn reserve_for_opening(fs: &Fs, call: &Call<'_>, caller: u32, node: &Node) {
+    let Some(of_topic) = node.topic().map(|topic| call.of_topic(topic)) else { return };
+    // A thread that has passed its check doesn't see the reservation, so this waits for it.
+    let _no_drop = of_topic.renewal.lock();
+    fs.names.reservations.reserve(caller, None, node.clone());
 }
 
 /// Makes sure that a new reader of a file can read the records that the cache has lost. The file may get another node by that.

@@ -141,6 +141,8 @@ pub struct OfTopic {
     formats: Arc<Formats>,
     pub(crate) schemas: Arc<TopicSchemas>,
     pub(crate) last_sample: LastSample,
+    /// Locked while outdated records are dropped, so that no program opens a file between the check and the drop.
+    pub(super) renewal: Mutex<()>,
 }
 
 impl OfTopic {
@@ -162,6 +164,7 @@ impl OfTopic {
             formats,
             schemas: Arc::new(schemas),
             last_sample: LastSample::default(),
+            renewal: Mutex::default(),
         }
     }
 

@@ -334,7 +334,7 @@ impl UnlistedRuns for ClusterSource {
     }
 
     fn take_dropped(&self, info: &PartitionInfo) -> Option<(Offset, Offset)> {
-        self.shared.partition(info).state.lock().runs.dropped_unlisted.take()
+        self.shared.partition(info).state.lock().runs.last_dropped.take()
     }
 
     fn position_before(&self, segment: &SegmentInfo, offset: Offset) -> Option<Position> {

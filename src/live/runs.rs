@@ -239,7 +239,7 @@ pub(super) struct Runs {
     recent: VecDeque<Offset>,
     lists_all: Lasting,
     /// See [`UnlistedRuns::take_dropped`](crate::log::source::on_demand::UnlistedRuns::take_dropped).
-    pub(super) dropped_unlisted: Option<(Offset, Offset)>,
+    pub(super) last_dropped: Option<(Offset, Offset)>,
 }
 
 impl Runs {
@@ -330,9 +330,8 @@ impl Runs {
             let is_outdated = is_outdated(run);
             if is_outdated {
                 run.discard();
-                if !self.recent.contains(&run.from) {
-                    self.dropped_unlisted = self.dropped_unlisted.max(Some((run.from, run.extent().next)));
-                }
+                // Even a recent run may be in no listing yet.
+                self.last_dropped = self.last_dropped.max(Some((run.from, run.extent().next)));
             }
             !is_outdated
         });

@@ -9,6 +9,7 @@ mod history;
 mod kept_keys;
 mod lasting;
 mod model;
+mod newcomers;
 mod overtaken;
 mod reader;
 mod retention;

@@ -85,7 +85,7 @@ pub(crate) trait UnlistedRuns: Debug + Sync {
     /// Returns the offset after a segment of an earlier listing. `None` if it was deleted or replaced.
     fn end_of(&self, segment: &SegmentInfo) -> Option<Offset>;
 
-    /// Returns the start and the end of the last unlisted run that was found to be outdated since the previous call.
+    /// Returns the start and the end of the last run that was found to be outdated since the previous call.
     fn take_dropped(&self, partition: &PartitionInfo) -> Option<(Offset, Offset)>;
 
     /// Returns the position of a batch that ends shortly before `offset`. It stands in for the offset index that a run lacks.

@@ -99,7 +99,7 @@ impl RecordFile {
             return Err(LogError::TransactionsChanged { path: segment.path.clone() });
         }
         if self.measured_len(snapshot, &part, &mut { u64::MAX })? != Some(closed.len) {
-            return Err(partition.stale());
+            return Err(segment.stale());
         }
         let mut parts = self.parts.lock();
         if let Some(slot @ Slot::Closed(_)) = parts.slots.get_mut(index) {
