@@ -49,13 +49,14 @@ impl Ledger {
         let stable = log.open_from.unwrap_or(log.end);
         match numbers.usize(..6) {
             0 => {
-                log.compact(|one| one.offset < stable && (self.is_aborted(one.offset) || numbers.u8(..) < 20))
+                let mut is_obsolete = |offset| self.is_aborted(offset) || numbers.u8(..) < 20;
+                log.compact(|one| one.offset < stable && is_obsolete(one.offset));
             }
             1 => log.delete_before(numbers.i64(log.start..=stable.min(log.start + 20))),
             2 => log.elect(numbers.usize(..BROKERS)),
             _ => (0..numbers.usize(1..60)).for_each(|_| self.append(log, numbers)),
         }
-        // The last batch is the active segment, which the cleaner leaves alone.
+        // A real log ends with its active segment, which the cleaner leaves alone.
         self.append(log, numbers);
     }
 
