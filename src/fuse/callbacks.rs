@@ -18,11 +18,13 @@ use crate::fs::attributes::caching::ReadMode;
 use crate::fs::attributes::callers::Purpose;
 use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::{Fs, Read};
+use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::Entry;
 use crate::fs::open_files::locks::{Lock, LockFamily};
 use crate::fuse::Adapter;
 use crate::fuse::calls::{call, count_refusal, count_request, guard};
 use crate::fuse::exact_sizes::{ExactSizes, get_attributes};
+use crate::fuse::followers::deliver;
 use crate::fuse::replies::{
     defer_look_up, look_up, look_up_again, open_flags, reply_attributes, reply_bytes, reply_done,
     reply_entry, reply_seek, reply_xattr,
@@ -176,24 +178,27 @@ impl Filesystem for Adapter {
         let followers = self.followers.clone();
         self.serve(request, Operation::Read, ino, reply, move |fs, answer| {
             // The kernel names the lock owner in reads of a program, but not in those of its page cache.
-            if lock_owner.is_none() && fs.open_files.follow_file(handle.0).is_some() {
+            let followed = fs.open_files.follow_file(handle.0);
+            if lock_owner.is_none() && followed.is_some() {
                 // This tells a program that uses sendfile(2) or splice(2) to use read(2). So it isn't counted as an error.
                 return answer.error(Errno::EINVAL);
             }
             let read = if lock_owner.is_some() { Fs::read_for_program } else { Fs::read_for_page_cache };
-            match call("read", ino.0, || read(fs, handle.0, offset, size, &|| answer.is_wanted())) {
-                Ok(Read::Bytes(bytes)) => {
+            let turn = followed.as_deref().map(FollowFile::take_turn);
+            match (call("read", ino.0, || read(fs, handle.0, offset, size, &|| answer.is_wanted())), turn) {
+                (Ok(Read::Bytes(bytes)), Some(turn)) => deliver(fs, turn, &answer, &bytes),
+                (Ok(Read::Bytes(bytes)), None) => {
                     answer.send(Ok(&bytes), reply_bytes);
                     let len = bytes.len();
                     drop((bytes, answer));
                     // The reader has its reply and doesn't wait for this.
                     guard(Operation::Read, ino, || fs.open_files.read_ahead(handle.0, offset, len));
                 }
-                Ok(Read::Waits(file, seen)) if may_wait => {
+                (Ok(Read::Waits(file, seen)), _) if may_wait => {
                     followers.read(answer, file, seen, size, fs.data_directory_of(ino.0));
                 }
-                Ok(Read::Waits(..)) => answer.error(Errno::EAGAIN),
-                Err(errno) => answer.error(errno),
+                (Ok(Read::Waits(..)), _) => answer.error(Errno::EAGAIN),
+                (Err(errno), _) => answer.error(errno),
             }
         });
     }

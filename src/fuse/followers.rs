@@ -10,11 +10,13 @@ use fuser::{FileHandle, PollNotifier, ReplyData};
 use parking_lot::Mutex;
 
 use super::calls::call;
+use super::replies::reply_bytes;
 use super::requests::Answer;
 use super::threads::{SourceName, Threads};
 use crate::fs::metrics::requests::{Requests, Wait, WaitsFor};
 use crate::fs::mounted::Fs;
-use crate::fs::open_files::follow::{FollowFile, FollowRead, SourceChanges};
+use crate::fs::open_files::follow::{FollowFile, FollowRead, ReadTurn, SourceChanges};
+use crate::view::caches::reply_bytes::ReplyBytes;
 
 /// The waiting reads and polls, and the thread that watches for changes.
 #[derive(Debug)]
@@ -146,9 +148,13 @@ impl Shared {
         match request {
             FollowRequest::Read { answer, .. } if !answer.is_wanted() => {}
             FollowRequest::Read { answer, len, .. } => {
+                let turn = file.take_turn();
                 match call("read", 0, || self.fs.read_follow(file, *len)) {
-                    Ok(FollowRead::Nothing(changes)) => return Some(Follower { changes, ..follower }),
-                    Ok(FollowRead::Bytes(bytes)) => answer.send(Ok(&*bytes), ReplyData::data),
+                    Ok(FollowRead::Nothing(changes)) => {
+                        drop(turn);
+                        return Some(Follower { changes, ..follower });
+                    }
+                    Ok(FollowRead::Bytes(bytes)) => deliver(&self.fs, turn, answer, &bytes.into()),
                     Err(errno) => answer.error(errno),
                 }
             }
@@ -170,6 +176,17 @@ impl Shared {
         }
         None
     }
+}
+
+/// Replies with the bytes of a `follow` file. They can't be read again, so the file keeps them if a signal has ended the read.
+pub(super) fn deliver(fs: &Fs, turn: ReadTurn<'_>, answer: &Answer<ReplyData>, bytes: &ReplyBytes) {
+    if let Some(reply) = answer.take() {
+        drop(turn);
+        return reply_bytes(reply, bytes);
+    }
+    turn.give_back(bytes);
+    // The program may wait in a poll by now.
+    fs.signal.raise();
 }
 
 /// Marks the readers of a data directory as being answered, until this is dropped.

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::common::batches::seal;
 use crate::common::clock::outlast;
 use crate::common::growing::{Growing, split};
-use crate::common::mounted::{Mounted, delete_cache, is_root, wait_until};
+use crate::common::mounted::{Mounted, delete_cache, has, is_root, wait_until};
 use crate::common::process::{Run, lossy};
 use crate::common::readers::{Program, Reader};
 use crate::common::script::sh;
@@ -261,4 +261,38 @@ fn the_mount_warns_when_tail_repeats_the_header_row() {
     assert!(mounted.log().contains("prints its header row again"), "{}", mounted.log());
     drop(rows);
     tail.wait().unwrap();
+}
+
+/// Any signal ends a read of `follow` that waits, also one that is just getting its records. Python repeats the read.
+#[test]
+fn a_follower_that_gets_signals_loses_no_record() {
+    const RECORDS: i64 = 300;
+    const READER: &str = "import os, signal, sys
+signal.signal(signal.SIGALRM, lambda *_: None); signal.setitimer(signal.ITIMER_REAL, 0.001, 0.001)
+while True: os.write(1, os.read(0, int(sys.argv[1])))";
+    let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
+    let cases = [("0", 65_536), ("0", 100), ("0@committed", 4096)];
+    let start = |(partition, len): (&str, usize)| {
+        let file = mounted.path(&format!("t/{partition}/by-offset/0../follow.jsonl"));
+        sh(directory.path(), &format!("exec python3 -c '{READER}' {len} < {} > {len}", file.display()))
+            .start()
+    };
+    let _readers = cases.map(start);
+    let output =
+        |len: usize| std::fs::read_to_string(directory.path().join(len.to_string())).unwrap_or_default();
+    let has_printed = |offset: i64| {
+        let is_last = |line: &str| line.contains(&format!("\"offset\":{offset},"));
+        cases
+            .iter()
+            .map(|(_, len)| output(*len))
+            .all(|all| all.ends_with('\n') && all.lines().last().is_some_and(is_last))
+    };
+    for offset in 0..RECORDS {
+        cluster.fill(0, offset..offset + 1, 0);
+        wait_until(&format!("each reader has printed offset {offset}"), || has_printed(offset));
+    }
+    for (_, len) in cases {
+        assert_eq!(offsets(output(len)), Vec::from_iter(0..RECORDS), "reads of {len} bytes");
+    }
 }

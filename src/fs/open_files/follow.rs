@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::{Mutex, MutexGuard};
+
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::TopicCounts;
@@ -13,6 +15,7 @@ use crate::fs::open_files::watches::Watches;
 use crate::log::LogError;
 use crate::log::partition::announce;
 use crate::units::{Offset, Period};
+use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::files::place::PlaceInLog;
 use crate::view::find::following::{FollowResult, Following};
 use crate::view::find::passing::Filter;
@@ -43,6 +46,25 @@ pub struct FollowFile {
     watches: Watches,
     is_over: Arc<AtomicBool>,
     counts: Arc<TopicCounts>,
+    /// The bytes of reads that a signal has ended before their reply. The next read begins with them.
+    undelivered: Mutex<Vec<u8>>,
+    turn: Mutex<()>,
+}
+
+/// Keeps other reads of a [`FollowFile`] waiting until the bytes of this one are delivered or given back.
+///
+/// A program repeats an interrupted read at once, and that must not overtake the first one.
+#[derive(Debug)]
+pub(crate) struct ReadTurn<'a> {
+    file: &'a FollowFile,
+    _others_wait: MutexGuard<'a, ()>,
+}
+
+impl ReadTurn<'_> {
+    /// Takes back the bytes of this read, since its caller has not got them.
+    pub(crate) fn give_back(self, bytes: &ReplyBytes) {
+        self.file.undelivered.lock().splice(..0, bytes.iter().flatten().copied());
+    }
 }
 
 /// The result of a read.
@@ -95,6 +117,8 @@ impl FollowFile {
             watches,
             is_over,
             counts,
+            undelivered: Mutex::default(),
+            turn: Mutex::default(),
         };
         if let Node::OfAll(key, _) = node {
             let file = new(key.isolation, Watches::of_topic(call, &key.topic));
@@ -111,14 +135,19 @@ impl FollowFile {
         Ok(file)
     }
 
+    /// Begins a read that a signal may end.
+    pub(crate) fn take_turn(&self) -> ReadTurn<'_> {
+        ReadTurn { file: self, _others_wait: self.turn.lock() }
+    }
+
     /// Reads up to `len` bytes without waiting.
     pub(crate) fn read(&self, call: &Call<'_>, len: usize) -> Result<FollowRead, FsError> {
         // The counter is read first, so that no change during this read is missed.
         let changes = self.changes();
         self.follow_new_partitions(call, &|_| FROM_FIRST_RECORD)?;
         let len = if len >= NEVER_FILLED { len - 1 } else { len };
-        let mut out = Vec::new();
-        if self.is_over() {
+        let mut out = self.take_undelivered(len);
+        if self.is_over() || !out.is_empty() {
             return Ok(FollowRead::Bytes(out));
         }
         Ok(match self.following.read(len, &mut out)? {
@@ -138,12 +167,12 @@ impl FollowFile {
 
     /// Whether new records may have arrived since then.
     pub fn has_changed(&self, since: SourceChanges) -> bool {
-        self.is_over() || since != self.changes()
+        self.has_answer_at_hand() || since != self.changes()
     }
 
     /// Whether a read would return at once.
     pub fn is_ready(&self) -> bool {
-        self.is_over() || self.following.is_ready()
+        self.has_answer_at_hand() || self.following.is_ready()
     }
 
     /// If the file shows a whole topic, adds the partitions that it doesn't follow yet.
@@ -184,6 +213,17 @@ impl FollowFile {
                 FollowRead::Nothing(_) => call.signal.wait_beyond(count, None),
             }
         }
+    }
+
+    fn take_undelivered(&self, len: usize) -> Vec<u8> {
+        let mut undelivered = self.undelivered.lock();
+        let len = len.min(undelivered.len());
+        undelivered.drain(..len).collect()
+    }
+
+    /// Whether a read would return without a look at the source.
+    fn has_answer_at_hand(&self) -> bool {
+        self.is_over() || !self.undelivered.lock().is_empty()
     }
 
     fn is_over(&self) -> bool {
