@@ -280,7 +280,7 @@ impl SegmentMap {
         let Reopened { start, after_damage, index } = self.reopen(next_segment_offset);
         snapshot.problems.forget_from(&self.segment, start.position);
         let reader = snapshot
-            .reader(&self.segment, format)?
+            .reader_of_blocks(&self.segment, format)?
             .noting_schemas(&self.schemas)
             .within(Offset(i64::MIN)..snapshot.bound());
         let scan = Scan::new(&reader, self.segment.scanner(file.clone(), len, start));

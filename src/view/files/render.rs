@@ -160,7 +160,7 @@ impl SegmentMap {
         if block.last() >= snapshot.bound() {
             return Err(LogError::TransactionsChanged { path: self.segment.path.clone() });
         }
-        Ok(snapshot.reader(&self.segment, format)?.noting_schemas(&self.schemas))
+        Ok(snapshot.reader_of_blocks(&self.segment, format)?.noting_schemas(&self.schemas))
     }
 
     /// Returns the length of the output before `offset`, as far as it is measured. In formats that show whole batches,

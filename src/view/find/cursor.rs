@@ -318,8 +318,7 @@ impl Cursor {
             return Ok(Stop::End);
         }
         let limit = snapshot.bound().min(snapshot.limit());
-        let reader = snapshot.reader(segment, format)?.within(self.next..limit);
-        snapshot.check_transactions_from(self.next)?;
+        let reader = snapshot.reader(segment, format, self.next..limit)?;
         let mut scan = Scan::new(&reader, segment.scanner(file, len, start));
         loop {
             let step = scan.step(|batch, position| self.take(&reader, batch, position, take))?;

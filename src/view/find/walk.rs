@@ -19,7 +19,7 @@ impl Snapshot {
         let mut decoder = Decoder::default();
         for segment in self.segments_in(offsets.clone())? {
             let segment = &segment?;
-            let reader = self.reader(segment, None)?.within(offsets.clone());
+            let reader = self.reader(segment, None, offsets.clone())?;
             let mut scanner = segment.scan_near(offsets.start.max(segment.min_offset()))?;
             loop {
                 match scanner.step().map_err(|error| reader.error(error))? {

@@ -284,8 +284,21 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Returns the reader for the batches of `segment`, see [`Self::visibility`]. `format` is the one in which the caller renders.
+    /// Returns the reader for the records of `segment` that have these offsets. `format` is the one in which the caller renders.
     pub(crate) fn reader<'a>(
+        &'a self,
+        segment: &'a Segment,
+        format: Option<Format>,
+        offsets: Range<Offset>,
+    ) -> Result<BatchReader<'a>, LogError> {
+        let reader = self.reader_of_blocks(segment, format)?;
+        self.check_transactions_from(offsets.start)?;
+        Ok(reader.within(offsets))
+    }
+
+    /// Like [`Self::reader`], for the blocks of a segment map. All files share these, and a block may begin below the log start.
+    /// So each file calls [`Self::check_transactions_from`] with its own offset.
+    pub(in crate::view) fn reader_of_blocks<'a>(
         &'a self,
         segment: &'a Segment,
         format: Option<Format>,
@@ -303,7 +316,7 @@ impl Snapshot {
     ) -> Result<Option<T>, LogError> {
         let batch = Batch { bytes: &found.bytes, header: found.header };
         let place = RecordPlace { batch: &batch, position: found.position, segment: &found.segment };
-        let reader = self.reader(&found.segment, format)?.within(offsets);
+        let reader = self.reader(&found.segment, format, offsets)?;
         let visited = self.shared.with_workspace(|workspace| {
             reader.visit(&batch, &mut workspace.decoder, |records| {
                 let result = work(records, &place);
