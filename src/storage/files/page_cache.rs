@@ -43,6 +43,11 @@ const NEAR: u64 = 2 * 1024 * 1024;
 const SEQUENCES: usize = 8;
 /// Adjacent ranges are joined up to this size, and dropped together.
 const LARGEST: u64 = 4 * 1024 * 1024;
+/// Each of so many bytes of the limit allows one more range. Otherwise tiny files would fill our memory with millions of ranges
+/// before their bytes reach the limit.
+const LIMIT_FOR_EACH_RANGE: u64 = 64 * 1024;
+/// So many ranges are allowed with any limit.
+const FEWEST_RANGES: u64 = 1024;
 
 static OF_PROCESS: PageCache = PageCache::new(DEFAULT_LIMIT);
 
@@ -152,7 +157,8 @@ impl OurPages {
             _ => self.pages.push_back(new),
         }
         let mut excess = Vec::new();
-        while self.bytes > self.limit {
+        let most_ranges = (self.limit / LIMIT_FOR_EACH_RANGE).max(FEWEST_RANGES);
+        while self.bytes > self.limit || self.pages.len() as u64 > most_ranges {
             let Some(oldest) = self.pages.pop_front() else { break };
             self.bytes -= oldest.span.end - oldest.span.start;
             excess.push(oldest);
@@ -293,6 +299,13 @@ mod tests {
         assert_eq!(ours.add(of_mount(3, 7..8)), [of_mount(1, 0..40)]);
         assert_eq!(ours.add(of_mount(3, 100..140)), [of_mount(2, 0..60)]);
         assert_eq!(ours.bytes, 41);
+    }
+
+    #[test]
+    fn tiny_files_leave_a_bounded_number_of_ranges() {
+        let mut ours = OurPages { limit: DEFAULT_LIMIT, bytes: 0, pages: VecDeque::new() };
+        let dropped = (0..100_000).flat_map(|ino| ours.add(of_mount(ino, 0..100))).count();
+        assert_eq!((ours.pages.len(), dropped, ours.bytes), (8192, 100_000 - 8192, 819_200));
     }
 
     #[test]
