@@ -156,7 +156,7 @@ impl Cat<'_> {
             Ok(()) if is_empty => self.explain_empty(file),
             Ok(()) => self.note_hint(file),
             Err(ReadError::Fs(error)) => {
-                let renew = || self.after_retention(file).or_else(|| self.after_compaction(file, &error));
+                let renew = || self.after_retention(file).or_else(|| self.look_up_again(file, &error));
                 match is_empty.then(renew).flatten() {
                     Some(renewed) => return Ok(Some(renewed)),
                     None => self.code = report_invalid_path(fs, &file.path, &error),
@@ -177,11 +177,24 @@ impl Cat<'_> {
         }
     }
 
-    /// Looks a name up once more if the cleaner has outdated its file before it was opened. In a mount, the kernel does that.
-    fn after_compaction(&mut self, file: &ExistingPath, error: &FsError) -> Option<ExistingPath> {
-        let is_first = self.repeated_path.replace(file.path.clone()).as_ref() != Some(&file.path);
-        let is_outdated = error.errno() == libc::ESTALE && self.fs.has_first_records(&file.node);
-        let node = (is_first && is_outdated).then(|| self.fs.resolve(&file.path).ok())??;
+    /// Looks a name up once more if its file was outdated before its first byte. In a mount, the kernel does that.
+    fn look_up_again(&mut self, file: &ExistingPath, error: &FsError) -> Option<ExistingPath> {
+        let is_repeated = self.repeated_path.replace(file.path.clone()).as_ref() == Some(&file.path);
+        if is_repeated || error.errno() != libc::ESTALE {
+            return None;
+        }
+        // The name of a period says no offsets, and the deleted ones may have held none of its records.
+        let has_lost_offsets = !self.fs.has_first_records(&file.node);
+        if has_lost_offsets && !file.node.is_period() {
+            return None;
+        }
+        let node = self.fs.resolve(&file.path).ok()?;
+        if has_lost_offsets {
+            let path = Printable(&file.path);
+            eprintln!(
+                "topicfs: {path}: retention has just moved the log start offset; the period is read from there"
+            );
+        }
         Some(ExistingPath { path: file.path.clone(), node })
     }
 

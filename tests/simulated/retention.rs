@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::common::model::Numbers;
 use crate::common::process::Run;
 use crate::common::script::{bash, sh};
-use crate::common::shown::{ShownRecord, text};
+use crate::common::shown::{ShownRecord, offsets, text};
 use crate::common::simulated::{Log, SimulatedCluster, record};
 use crate::common::size::scaled;
 
@@ -224,6 +224,22 @@ fn plain_cat_goes_on_with_the_logs_whose_beginnings_have_expired_before_their_tu
     let status = cat.end().code();
     let said = std::fs::read_to_string(directory.path().join("said")).unwrap();
     assert!(status == Some(1) && reported(&said) == 21 && output == expected, "{said}");
+}
+
+/// The search for late records of an expired period begins at the log start, which retention moves next.
+#[test]
+fn plain_cat_of_a_period_goes_on_when_retention_comes_before_its_first_record() {
+    for directory in ["0", "0@committed", "all"] {
+        for (period, expected) in [("1970..1971", 0..0), ("1970..2100", 10..20)] {
+            let (cluster, home) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+            cluster.fill(0, 0..20, 0);
+            cluster.with(|state| state.change_at_fetch = Some(Box::new(|logs| logs[0].delete_before(10))));
+            let script = format!("topicfs cat {} t/{directory}/by-time/{period}.jsonl", cluster.spec());
+            let (status, output, said) = bash(home.path(), &script);
+            assert_eq!((status, offsets(output)), (0, Vec::from_iter(expected)), "{script}: {said}");
+            assert!(said.contains("retention has just moved the log start offset"), "{script}: {said}");
+        }
+    }
 }
 
 #[test]

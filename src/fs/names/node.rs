@@ -457,6 +457,15 @@ impl Node {
         )
     }
 
+    /// Whether this is the file of a period in `by-time`.
+    pub(crate) const fn is_period(&self) -> bool {
+        matches!(
+            self,
+            Self::Of(_, Item::Timed(_))
+                | Self::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Period(_), .. }))
+        )
+    }
+
     /// Whether the node's path has `@decoded`.
     pub(crate) const fn is_decoded(&self) -> bool {
         match self {
