@@ -21,7 +21,8 @@
 //! ```text
 //! commands   cli > jobs > reader > config
 //! mount      mount > fuse > fs
-//! records    view > decode
+//! source     opened
+//! records    query > input > view > decode
 //! Kafka      inspect > write > catalog > live > log
 //! access     storage > client > net
 //! basics     format > threads > units
@@ -42,6 +43,7 @@ pub mod format;
 pub mod fs;
 #[doc(hidden)]
 pub mod fuse;
+mod input;
 mod inspect;
 mod jobs;
 mod live;
@@ -50,6 +52,8 @@ pub mod log;
 #[doc(hidden)]
 pub mod mount;
 mod net;
+mod opened;
+mod query;
 mod reader;
 #[cfg(test)]
 #[expect(dead_code, reason = "the integration tests use more of it")]

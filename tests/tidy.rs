@@ -8,31 +8,17 @@ use std::path::{Path, PathBuf};
 use crate::cli::cookbook::document;
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 20] = [
-    "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "view", "decode", "inspect", "write",
-    "catalog", "live", "log", "storage", "client", "net", "format", "threads", "units",
+const LAYERS: [&str; 23] = [
+    "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "opened", "query", "input", "view", "decode",
+    "inspect", "write", "catalog", "live", "log", "storage", "client", "net", "format", "threads", "units",
 ];
 
-/// Layers at the same level, which may not import from each other.
-const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];
+/// No layer of one group may import from the other group. So a backup or a search doesn't depend on the file system.
+const APART: [&[&str]; 2] = [&["jobs", "reader", "config"], &["mount", "fuse", "fs"]];
 
 /// The parts of `view`. Each may only import from itself and the ones before it.
-const VIEW: [&str; 14] = [
-    "formats",
-    "condition",
-    "columns",
-    "error",
-    "scope",
-    "lines",
-    "caches",
-    "dump",
-    "records",
-    "files",
-    "find",
-    "search",
-    "reports",
-    "released",
-];
+const VIEW: [&str; 10] =
+    ["formats", "error", "scope", "caches", "dump", "records", "files", "find", "reports", "released"];
 
 /// The most files that may import each other in one circle, and in all circles together.
 const MAX_CIRCLE: usize = 12;
@@ -88,7 +74,7 @@ fn a_module_imports_only_from_modules_to_its_right() {
             let code = line.split("//").next().unwrap_or_default();
             for (other, layer) in LAYERS.iter().enumerate() {
                 let named = ["::", ";"].iter().any(|end| code.contains(&format!("crate::{layer}{end}")));
-                let beside = SAME_LEVEL.contains(&(LAYERS[own], layer));
+                let beside = APART[0].contains(&LAYERS[own]) && APART[1].contains(layer);
                 if named && (other < own || beside) {
                     wrong.push(format!("{}:{}: {} imports {layer}", path.display(), number + 1, LAYERS[own]));
                 }

@@ -19,16 +19,16 @@ use crate::decode::Encoder;
 use crate::format::names::PartitionDir;
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::names::grammar::append_format;
-use crate::fs::options::topic_configs::TopicConfigs;
+use crate::input::LineFormat;
+use crate::input::error::LineError;
+use crate::input::reader::LineOptions;
+use crate::input::writer::{LineWriter, WriteError};
 use crate::jobs::destination::{Destination, LazySource, NewTopic, check_topic};
+use crate::opened::options::topic_configs::TopicConfigs;
 use crate::threads::progress::{self, Step, Total};
 use crate::units::printable::Printable;
 use crate::units::{PartitionId, TopicPartition};
 use crate::view::find::newest::newest_keys;
-use crate::view::lines::LineFormat;
-use crate::view::lines::error::LineError;
-use crate::view::lines::reader::LineOptions;
-use crate::view::lines::writer::{LineWriter, WriteError};
 use crate::write::append::now;
 use crate::write::append::sink::Sink;
 
@@ -174,13 +174,14 @@ fn encoder(reading: Arc<LazySource>, topic: &str) -> Encoder {
         let (reading, topic) = (reading.clone(), topic.to_owned());
         move || {
             let Ok(fs) = reading.get() else { return Arc::default() };
-            fs.of_topic(&topic)
+            fs.lend()
+                .of_topic(&topic)
                 .last_sample
-                .renew(fs.schemas_of(&topic), fs.views_of(&topic).unwrap_or_default())
+                .renew(fs.lend().schemas_of(&topic), fs.lend().views_of(&topic).unwrap_or_default())
         }
     };
     let topic = topic.to_owned();
-    Encoder::new(move || Ok(reading.get()?.schemas_of(&topic)), sample)
+    Encoder::new(move || Ok(reading.get()?.lend().schemas_of(&topic)), sample)
 }
 
 impl<'a> Target<'a> {
@@ -310,7 +311,7 @@ fn open(
         (Path::new(destination.spec).join(&topic), destination.log(&topic, configs.log_config())?);
     let reading = reading.clone();
     let sample = move || {
-        let views = reading.get()?.views_of(&topic).map_err(|error| error.to_string())?;
+        let views = reading.get()?.lend().views_of(&topic).map_err(|error| error.to_string())?;
         newest_keys(&views).map_err(|error| error.to_string())
     };
     Ok(topic_sink(path, log, &options, destination.metadata().as_deref(), sample))

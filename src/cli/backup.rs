@@ -16,7 +16,6 @@ use super::ls::{human, with_unit};
 use super::messages::{counted, result_bytes};
 use super::source_losses;
 use super::status::FOUND_WRONG;
-use crate::fs::mounted::Fs;
 use crate::jobs::backup::draft::Request;
 use crate::jobs::backup::listing::{self, Listing};
 use crate::jobs::backup::pruning::Plan;
@@ -36,6 +35,7 @@ use crate::log::backup::survey::ranges_of;
 use crate::log::backup::topics::SourceLoss;
 use crate::mount::sys;
 use crate::net::s3::writing::Encryption;
+use crate::opened::source::OpenedSource;
 use crate::reader::opening::{archive_access, open_uncached};
 use crate::storage::files;
 use crate::view::formats::record_json::iso;
@@ -85,15 +85,16 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     sys::raise_open_files_limit();
     let (source, config) = args.options.load_for(&args.source)?;
     warn_of_read_rate(&config);
-    let fs = open_uncached(&source, &config)?;
-    check_apart(&fs, &store)?;
+    let opened = open_uncached(&source, &config)?;
+    check_apart(&opened, &store)?;
     let store = Arc::new(store);
     if let Some(shard) = args.shard {
-        let upload = |observer: Observer<'_>| uploading::upload(&fs, &store, &request, shard, observer);
+        let upload =
+            |observer: Observer<'_>| uploading::upload(opened.lend(), &store, &request, shard, observer);
         return Ok(report_shard(args, shard, &Interruption::default().observe(upload)?));
     }
     let Outcome { run, topics, endangered_runs, faults, is_removal_stopped, removed_runs, deleted_files } =
-        Interruption::default().observe(|observer| run::take(&fs, &store, &request, observer))?;
+        Interruption::default().observe(|observer| run::take(opened.lend(), &store, &request, observer))?;
     print_faults("not saved", &faults);
     report_spared(&run.kept);
     report_shorter_keep(args, &run, &endangered_runs);
@@ -276,7 +277,7 @@ fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<(Store, Access)>
 }
 
 /// A broker doesn't start with an unknown directory among its partitions.
-fn check_apart(source: &Fs, store: &Store) -> anyhow::Result<()> {
+fn check_apart(source: &OpenedSource, store: &Store) -> anyhow::Result<()> {
     let root = std::path::absolute(&store.root)?;
     let real = root.ancestors().find_map(|above| above.canonicalize().ok()).unwrap_or(root);
     let is_inside = store.remote.is_none()

@@ -14,12 +14,13 @@ use super::pretty::Look;
 use super::status::FOUND_WRONG;
 use super::stream::{Stream, print_whole};
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_apart};
-use crate::fs::{gaps, narrowing};
 use crate::log::gap::Deletions;
 use crate::log::source::on_demand::Reads;
+use crate::opened::hints;
 use crate::threads::progress::{self, Step};
 use crate::units::printable::Printable;
 use crate::view::formats::format::Format;
@@ -219,5 +220,5 @@ fn may_go_stale(fs: &Fs, matches: &[ExistingPath]) -> bool {
 }
 
 fn begin_step(fs: &Fs, label: &str, files: &[ExistingPath]) -> Step {
-    Step::begin(label, fs.extent_of(files)).advising(narrowing::OF_RECORDS)
+    Step::begin(label, fs.extent_of(files)).advising(hints::OF_RECORDS)
 }

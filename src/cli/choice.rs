@@ -10,10 +10,10 @@ use super::{local_time, output};
 use crate::config::Config;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::ViewName;
-use crate::fs::options::{OnDamage, Options};
 use crate::jobs::bookmark::{Bookmark, Purpose};
+use crate::opened::options::{OnDamage, Options};
+use crate::query::condition::{Condition, MissingSchemas, Variable};
 use crate::reader::bounds::Bounds;
-use crate::view::condition::{Condition, MissingSchemas, Variable};
 use crate::view::formats::format::{Format, Formats};
 use crate::view::formats::template::Template;
 use crate::view::scope::Isolation;
@@ -139,7 +139,7 @@ impl PrintArgs {
         purpose.selection.extend(condition.words());
         let from = self.choice.range.from.as_ref().map(|from| format!("--from={from}"));
         purpose.start = from.into_iter().chain(purpose.start).reduce(|from, other| format!("{from} {other}"));
-        let bookmark = Bookmark::open(path, fs, purpose, output::settle);
+        let bookmark = Bookmark::open(path, fs.opened(), purpose, output::settle);
         bookmark.map(Some).with_context(|| format!("--bookmark {}", path.display()))
     }
 }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use super::args::{CheckArgs, ConfigArgs, ConfigCommand, warn_if_csv_lacks_values};
 use crate::config::{Caller, Config};
-use crate::fs::options::topic_options::TopicRule;
+use crate::opened::options::topic_options::TopicRule;
 
 /// Runs `topicfs config`.
 ///

@@ -10,6 +10,7 @@ use super::args::CopyArgs;
 use super::choice::{report_filter, watch_filter};
 use super::job::{Interruption, load_sides};
 use super::messages::{counted, with_causes};
+use super::mount;
 use super::report::{ReportArgs, print_json};
 use super::status::FOUND_WRONG;
 use super::{named, own, paths};
@@ -75,17 +76,16 @@ fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<S
         name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));
     let condition = args.choice.condition()?;
     let bounds = args.choice.range.bounds(&config.options, &topic)?;
-    let whole = Source::new(
-        paths::open_for(spec, config, [&topic])?,
-        &topic,
-        config.options.chosen_for(&topic).isolation,
-    );
-    let bounds = bounds.with_groups(&whole.fs)?.in_topic(&config.options, &topic)?;
+    let mut narrowed = config.clone();
+    paths::want_only(&mut narrowed.options, [&topic]);
+    let (opened, _) = mount::open_source(spec, &narrowed)?;
+    let whole = Source::new(opened.into(), &topic, config.options.chosen_for(&topic).isolation);
+    let bounds = bounds.with_groups(whole.opened.lend())?.in_topic(&config.options, &topic)?;
     if args.follow {
         watch_filter(&condition)?;
     }
     let source = Source { partition, bounds, condition, follows: args.follow, ..whole };
-    source.fs.source.begin_scan();
+    source.opened.source.begin_scan();
     source.check_usable().map(|()| source)
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use anyhow::ensure;
 use serde_json::{Value, json};
@@ -13,19 +12,19 @@ use super::messages::{counted, result_bytes};
 use super::named::{Named, Partitions};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::format::names::INTERNAL_TOPICS;
-use crate::fs::gaps;
-use crate::fs::mounted::Fs;
 use crate::jobs::compare::{Compared, compare};
 use crate::jobs::cut::disks;
 use crate::jobs::removals::Removed;
 use crate::jobs::selection::is_service_topic;
 use crate::log::gap::Gap;
+use crate::opened::source::OpenedSource;
+use crate::opened::topic_gaps;
 use crate::units::printable::escape_json;
 
-pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[Arc<Fs>; 2]) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[OpenedSource; 2]) -> anyhow::Result<ExitCode> {
     let mut of_services = BTreeSet::new();
-    let [a, b] = sources.each_ref().map(|fs| {
-        let mut all = named.partitions(&fs.source);
+    let [a, b] = sources.each_ref().map(|opened| {
+        let mut all = named.partitions(&opened.source);
         all.retain(|_, partition| {
             !args.partitions.is_empty() || !INTERNAL_TOPICS.contains(&partition.name.topic.as_str())
         });
@@ -38,19 +37,21 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[Arc<Fs>; 2]) -> any
         let names = Vec::from_iter(of_services).join(", ");
         eprintln!("topicfs: a service's internal topics are compared only if you name them: {names}");
     }
-    let advice = |name: &str| sources.iter().find_map(|fs| fs.source.rescue_advice(name));
+    let advice = |name: &str| sources.iter().find_map(|opened| opened.source.rescue_advice(name));
     named.check(a.values().chain(b.values()).map(|partition| &partition.name), advice)?;
     ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
     if args.cut {
         let topics: BTreeSet<_> = a.values().map(|partition| partition.name.topic.as_str()).collect();
-        disks::apply(&sources[0], &Vec::from_iter(topics))?;
+        disks::apply(sources[0].lend(), &Vec::from_iter(topics))?;
     }
     let common: Vec<_> = a.keys().filter(|name| b.contains_key(*name)).collect();
-    let views = |fs: &Fs, all: &Partitions| fs.views_of_all(common.iter().map(|name| &*all[*name]));
+    let views = |opened: &OpenedSource, all: &Partitions| {
+        opened.lend().views_of_all(common.iter().map(|name| &*all[*name]))
+    };
     let pairs: Vec<_> =
         views(&sources[0], &a)?.into_iter().zip(views(&sources[1], &b)?).map(Into::into).collect();
-    let compared =
-        Interruption::default().observe(|observer| compare([&sources[0], &sources[1]], &pairs, observer))?;
+    let compared = Interruption::default()
+        .observe(|observer| compare([sources[0].lend(), sources[1].lend()], &pairs, observer))?;
     let mut code = 0;
     let mut gaps = [source_gaps(&sources[0], &a, named), source_gaps(&sources[1], &b, named)].concat();
     for (name, mut compared) in common.iter().zip(compared) {
@@ -73,13 +74,13 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[Arc<Fs>; 2]) -> any
 }
 
 /// Returns the gaps that lie in none of the partitions.
-fn source_gaps(fs: &Fs, partitions: &Partitions, named: &Named) -> Vec<Gap> {
-    let call = fs.call();
-    let tree = call.tree();
+fn source_gaps(opened: &OpenedSource, partitions: &Partitions, named: &Named) -> Vec<Gap> {
+    let tree = opened.source.tree();
+    let tree = tree;
     let is_whole = |topic: &str| named.has_whole(topic);
     let topics: BTreeSet<_> =
         partitions.values().map(|one| &one.name.topic).filter(|topic| is_whole(topic)).collect();
-    let of_topics = topics.into_iter().flat_map(|topic| gaps::of_topic(&call, topic));
+    let of_topics = topics.into_iter().flat_map(|topic| topic_gaps::of_topic(opened.lend(), &tree, topic));
     of_topics.chain(tree.listing_gaps(&is_whole)).chain(tree.archive_gaps().to_vec()).collect()
 }
 

@@ -7,9 +7,9 @@ use jiff::tz::TimeZone;
 
 use crate::config::local_timezone;
 use crate::fs::names::grammar::ViewName;
-use crate::fs::names::time_names::{ByTime, Clock};
-use crate::fs::names::typed_times::argument;
-use crate::fs::options::Options;
+use crate::opened::options::Options;
+use crate::opened::time_names::{ByTime, Clock};
+use crate::opened::typed_times::argument;
 
 static NOTED: Once = Once::new();
 

@@ -32,6 +32,7 @@ use crate::mount::session::{self, MountPlan, Mounted};
 use crate::mount::signals::{Hangup, Signals};
 use crate::mount::sys::{self, ClosedPipe};
 use crate::mount::unmount::{self, UnmountError, UnmountMode};
+use crate::opened::source::OpenedSource;
 use crate::reader::opening;
 use crate::write::append::appender::AppendError;
 use crate::write::append::remote::RemoteCluster;
@@ -127,12 +128,21 @@ pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
 /// # Errors
 /// If the source can't be read, or contains no Kafka data.
 pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
+    let (opened, config_text) = open_source(source, config)?;
+    Ok(Arc::new(Fs::showing(opened, config_text)))
+}
+
+/// Like [`open`], without a file system. Also returns the options in use, as YAML.
+pub(super) fn open_source(source: &str, config: &Config) -> anyhow::Result<(OpenedSource, String)> {
     sys::raise_open_files_limit();
-    opening::open(source, config).or_else(|error| {
+    let mut config = config.clone();
+    let catalog = opening::open_catalog(source, &mut config.options).or_else(|error| {
         // A source in a topicfs mount explains the error better.
         checks::check_outside_mounts(&source_paths(source))?;
-        Err(error.into())
-    })
+        Err(anyhow::Error::from(error))
+    })?;
+    let text = config.to_yaml();
+    Ok((opening::cached(catalog, config.options), text))
 }
 
 /// Like [`open`], for a SOURCE and options as the user has typed them.

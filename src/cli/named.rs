@@ -7,10 +7,10 @@ use anyhow::{anyhow, bail};
 
 use crate::catalog::Catalog;
 use crate::format::names::{INTERNAL_TOPICS, PartitionDir};
-use crate::fs::options::Options;
 pub(super) use crate::jobs::observer::path_of as text;
 use crate::log::partition::Partition;
 use crate::log::pattern::{Pattern, has_wildcards};
+use crate::opened::options::Options;
 use crate::units::TopicPartition;
 
 pub(super) const NO_PARTITION: &str = "there is no such partition or topic";

@@ -10,13 +10,13 @@ use rustix::event::Timespec;
 
 use crate::client::Settings;
 use crate::config::Config;
-use crate::fs::appending::topics::cluster_of;
-use crate::fs::options::Options;
-use crate::fs::options::topic_configs::TopicConfigs;
 use crate::jobs::destination::Destination;
 use crate::log::metadata::Cluster;
 use crate::log::{LogError, source};
 use crate::mount::sys::{self, ClosedPipe, SignalSet};
+use crate::opened::options::Options;
+use crate::opened::options::topic_configs::TopicConfigs;
+use crate::opened::writers::cluster_of;
 use crate::storage::files::access::Access;
 use crate::storage::files::disk::{self, SystemDisk};
 use crate::threads::progress::{Step, Total};

@@ -18,9 +18,9 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::node::{Item, Node};
 use crate::fs::names::walk::ExistingPath;
-use crate::fs::options::Options;
 use crate::log::pattern::{Pattern, has_wildcards, warning_of_copies};
 use crate::log::wanted::WantedTopics;
+use crate::opened::options::Options;
 use crate::view::formats::format::Format;
 
 // People also give a key or a number as an argument of its own.

@@ -25,10 +25,10 @@ use super::output::Stdout;
 use crate::config::local_timezone;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
-use crate::fs::options::Options;
+use crate::opened::options::Options;
+use crate::query::search::line::{Lines, PATH_COLOUR, TIME_COLOUR, push_escaped};
 use crate::units::printable::escape_json;
 use crate::view::formats::json::as_json;
-use crate::view::search::line::{Lines, PATH_COLOUR, TIME_COLOUR, push_escaped};
 
 /// Parameters of the escape sequence SGR. The members of JSON have the colours of jq.
 const LABEL_COLOUR: &str = "2";

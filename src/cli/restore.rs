@@ -19,14 +19,14 @@ use super::restore_steps::Steps;
 use super::status::FOUND_WRONG;
 use super::{local_time, own};
 use crate::config::Config;
-use crate::fs::names::time_names::Clock;
-use crate::fs::names::typed_times::argument;
 use crate::jobs::restore::configs::listed;
 use crate::jobs::restore::execution::Outcome;
 use crate::jobs::restore::plan::{Plan, Request, Restore, Stage, Step, TopicPlan};
 use crate::jobs::selection::{Selection, some_of};
 use crate::log::backup::manifest::Verdict;
 use crate::mount::sys;
+use crate::opened::time_names::Clock;
+use crate::opened::typed_times::argument;
 use crate::reader::opening::open_uncached;
 use crate::view::formats::record_json::iso;
 
@@ -52,7 +52,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     }
     let wording = Steps { args, run: source.source.backup().cloned() };
     let outcome = interruption.observe(|observer| {
-        let restore = Restore::new(source, &destination, &request, observer)?;
+        let restore = Restore::new(source.into(), &destination, &request, observer)?;
         let plan = restore.plan()?;
         if args.report.json {
             print_json(&json!({"plan": json_of(&plan, &request, &wording, &advice)}));

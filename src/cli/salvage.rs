@@ -50,10 +50,10 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let options = salvage::Options { writing, leader_epochs, ..salvage::Options::default() };
     let ends = FixedEnds::watch(plan.jobs.iter().map(|job| &job.partition));
     let (report, verdict) = if args.flatten {
-        let fs = crate::reader::opening::uncached(source, config);
+        let opened = crate::reader::opening::uncached(source, config);
         let request = flatten::Request { out: &args.out, options, cuts_disks: args.cut };
-        let (report, verdict) =
-            Interruption::default().observe(|observer| flatten::run(&fs, plan, &request, observer))?;
+        let (report, verdict) = Interruption::default()
+            .observe(|observer| flatten::run(opened.lend(), plan, &request, observer))?;
         (report, Some(verdict))
     } else {
         if args.reset_epochs {

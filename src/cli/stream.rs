@@ -24,9 +24,9 @@ use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::jobs::splits::Split;
 use crate::jobs::stream::{self, Lanes, Request, Start};
 use crate::mount::sys;
+use crate::query::columns::Types;
 use crate::reader::bounds::Bounds;
 use crate::units::printable::Printable;
-use crate::view::columns::Types;
 
 pub(super) struct Stream<'a> {
     pub(super) source: &'a str,
@@ -97,14 +97,15 @@ impl<'a> Stream<'a> {
             output::end_with_reader()?;
         }
         let followed = Mutex::new(Followed::new(&self.paths, &found));
+        let select = |files: &[ExistingPath]| Vec::from_iter(files.iter().map(|file| fs.select(file)));
         let request = Request {
-            files,
+            files: &select(files),
             bounds: &bounds,
             condition,
             start: self.start,
             limit: self.limit,
             only_counts: self.only_counts,
-            new_files: &|| followed.lock().take_new(&fs, print),
+            new_files: &|| select(&followed.lock().take_new(&fs, print)),
             follows,
             types: None,
             split: split.as_ref(),
@@ -113,7 +114,7 @@ impl<'a> Stream<'a> {
         let is_whole = match types {
             Some(types) => arrow::print(&fs, &request, bookmark, print, types)?,
             None if self.only_counts => print_count(&fs, &request)?,
-            None => self.print_text(&fs, &request, bookmark)?,
+            None => self.print_text(&fs, files, &request, bookmark)?,
         };
         Ok(if is_whole || code != ExitCode::SUCCESS { code } else { ExitCode::from(FOUND_WRONG) })
     }
@@ -137,18 +138,23 @@ impl<'a> Stream<'a> {
                 .range
                 .bounds(&config.options, self.paths.first().map_or("", |path| path))?;
             let fs = open_for(self.source, &config, self.paths.iter().copied())?;
-            return Ok((fs.clone(), bounds.with_groups(&fs)?));
+            return Ok((fs.clone(), bounds.with_groups(fs.opened())?));
         };
         if split.committed {
             read_committed(&mut config.options);
         }
         let bounds = Bounds::parse([split.from, split.to].map(|end| Some(end.to_string())), &config.options)?;
-        Ok((split.open(self.source, &config)?, bounds))
+        Ok((Arc::new(Fs::showing(split.open(self.source, &config)?, String::new())), bounds))
     }
 
     /// Returns whether there was no fault.
-    fn print_text(&self, fs: &Fs, request: &Request<'_>, bookmark: Option<Bookmark>) -> anyhow::Result<bool> {
-        let files = request.files;
+    fn print_text(
+        &self,
+        fs: &Fs,
+        files: &[ExistingPath],
+        request: &Request<'_>,
+        bookmark: Option<Bookmark>,
+    ) -> anyhow::Result<bool> {
         let look = Look::of(self.print);
         let mut out = look.output(&fs.options);
         let is_one_table = self.print.is_one_table(fs.formats());
@@ -169,9 +175,9 @@ impl<'a> Stream<'a> {
             if is_one_table && is_header && file > 0 { Ok(()) } else { out.write_all(bytes) }
         };
         let outcome = stream::run(
-            fs,
+            fs.opened(),
             &Request { new_files, ..*request },
-            Lanes::of_request(fs, request),
+            Lanes::of_request(request),
             bookmark,
             &mut sink,
         )?;
@@ -199,7 +205,7 @@ pub(super) fn print_whole(
     sink: stream::Sink<'_>,
 ) -> anyhow::Result<bool> {
     let request = Request {
-        files,
+        files: &Vec::from_iter(files.iter().map(|file| fs.select(file))),
         bounds: &Bounds::parse([None, None], &fs.options)?,
         condition: &*print.choice.condition()?,
         start: Start::After(0),
@@ -211,12 +217,12 @@ pub(super) fn print_whole(
         split: None,
         on_fault: &|text| eprintln!("topicfs: {text}"),
     };
-    Ok(stream::run(fs, &request, Lanes::of_request(fs, &request), None, sink)?.is_whole)
+    Ok(stream::run(fs.opened(), &request, Lanes::of_request(&request), None, sink)?.is_whole)
 }
 
 /// Returns whether there was no fault.
 fn print_count(fs: &Fs, request: &Request<'_>) -> anyhow::Result<bool> {
-    let outcome = stream::run(fs, request, Lanes::of_request(fs, request), None, &mut |_, _| Ok(()))?;
+    let outcome = stream::run(fs.opened(), request, Lanes::of_request(request), None, &mut |_, _| Ok(()))?;
     println!("{}", outcome.records);
     Ok(report_filter(request.condition) && outcome.is_whole)
 }

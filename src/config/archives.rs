@@ -7,8 +7,8 @@ use jiff::tz::TimeZone;
 
 use super::Config;
 use super::kind::Texts;
-use crate::fs::names::time_names::Clock;
-use crate::fs::names::typed_times::argument;
+use crate::opened::time_names::Clock;
+use crate::opened::typed_times::argument;
 
 pub(super) const ENDPOINT: Texts<Config> = Texts {
     syntax: "=URL",

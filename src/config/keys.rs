@@ -9,12 +9,12 @@ use super::help_groups::GROUPS;
 use super::kind::Kind;
 use super::{Config, archives, client, schemas};
 use crate::decode::AvroJson;
-use crate::fs::options::topic_options::{TopicChoices, TopicOptions};
-use crate::fs::options::{
+use crate::net::s3::Addressing;
+use crate::opened::options::topic_options::{TopicChoices, TopicOptions};
+use crate::opened::options::{
     ByTime, Cache, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Partitioner,
     Passthrough, TimestampType, UpTo,
 };
-use crate::net::s3::Addressing;
 use crate::view::formats::encoding::Encoding;
 
 /// An option that is stored in a `T`.

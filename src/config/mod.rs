@@ -36,9 +36,9 @@ mod yaml;
 
 use std::path::{Path, PathBuf};
 
-use crate::fs::names::suggest::near;
-use crate::fs::options::topic_options::{TopicChoices, TopicRule};
-use crate::fs::options::{Access, Options};
+use crate::opened::hints::near;
+use crate::opened::options::topic_options::{TopicChoices, TopicRule};
+use crate::opened::options::{Access, Options};
 
 pub use keys::help;
 pub(crate) use keys::help_of;

@@ -7,7 +7,7 @@ use super::Config;
 use super::client::anchored;
 use super::kind::Texts;
 use crate::decode::places::{Folder, is_file_name};
-use crate::fs::options::topic_options::TopicChoices;
+use crate::opened::options::topic_options::TopicChoices;
 
 pub(super) const REGISTRY: Texts<Config> = Texts {
     syntax: "=URL",

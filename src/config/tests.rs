@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::fs::options::topic_options::CONFIGS;
-use crate::fs::options::{Access, From, Isolation, OnDamage, UpTo};
+use crate::opened::options::topic_options::CONFIGS;
+use crate::opened::options::{Access, From, Isolation, OnDamage, UpTo};
 use crate::view::formats::encoding::Encoding;
 
 fn read(text: &str) -> Result<Config, String> {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::keys::{self, AnyKey, Key};
 use super::value::Value;
 use super::{ConfigError, suggestion};
-use crate::fs::options::topic_options::{TopicChoices, TopicPattern};
+use crate::opened::options::topic_options::{TopicChoices, TopicPattern};
 use crate::view::formats::format::{Formats, NameError};
 use crate::view::formats::template::Template;
 

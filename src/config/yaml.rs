@@ -17,7 +17,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqA
 use super::keys::{self, AnyKey, KEYS, Key, TOPIC_KEYS};
 use super::value::Value;
 use super::{Config, ConfigError, client, suggestion, text};
-use crate::fs::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
+use crate::opened::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
 use crate::view::formats::format::Formats;
 use sources::{Below, Sources};
 

@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::ops::Deref;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,17 +18,13 @@ use crate::format::names;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::names::grammar;
 use crate::fs::names::node::{AllKey, Node, PartitionKey};
-use crate::fs::names::time_names::Clock;
-use crate::fs::options::{Listing, Options};
+use crate::opened::options::Listing;
+use crate::opened::time_names::Clock;
 
-use crate::catalog::coordinators::Coordinators;
-use crate::catalog::{Catalog, Tree};
-use crate::fs::views::{OfTopic, Views};
-use crate::log::metadata::Cluster;
+use crate::catalog::Tree;
 use crate::log::partition::{ALL_OFFSETS, Partition, look_at_all};
 use crate::log::source::on_demand::{Detail, Visit};
-use crate::storage::watch::Watch;
-use crate::threads::signal::Signal;
+use crate::opened::source::Opened;
 use crate::units::Offset;
 use crate::view::files::place::{LogChange, PlaceInLog};
 use crate::view::formats::format::{Format, Formats};
@@ -43,13 +40,7 @@ const MOST_SNAPSHOTS: usize = 64;
 /// that read the source; functions that need other parts take them as arguments.
 #[derive(Debug)]
 pub(crate) struct Call<'a> {
-    pub(super) source: &'a Catalog,
-    pub(super) options: &'a Options,
-    pub(super) views: &'a Views,
-    pub(super) cluster: &'a Arc<Cluster>,
-    pub(super) coordinators: &'a Coordinators,
-    pub(super) signal: &'a Signal,
-    pub(super) watch: &'a Watch,
+    pub(crate) opened: Opened<'a>,
     /// When the mount began.
     pub(super) started: SystemTime,
     pub(super) is_writable: bool,
@@ -65,6 +56,14 @@ pub(super) struct Listed {
     whole_topic: RefCell<Option<Arc<str>>>,
 }
 
+impl<'a> Deref for Call<'a> {
+    type Target = Opened<'a>;
+
+    fn deref(&self) -> &Opened<'a> {
+        &self.opened
+    }
+}
+
 impl Call<'_> {
     /// Begins another call, which lists the source again.
     pub(super) fn anew(&self) -> Self {
@@ -76,19 +75,9 @@ impl Call<'_> {
         &self.options.formats
     }
 
-    /// Returns the options of a topic.
-    pub(super) fn of_topic(&self, topic: &str) -> Arc<OfTopic> {
-        self.views.of_topic(self.options, topic)
-    }
-
     /// Returns the topics and partitions.
     pub(crate) fn tree(&self) -> Arc<Tree> {
-        let list = || {
-            let tree = self.source.tree();
-            self.views.schema_places.topic.notice(&tree);
-            tree
-        };
-        self.listed.tree.borrow_mut().get_or_insert_with(list).clone()
+        self.listed.tree.borrow_mut().get_or_insert_with(|| self.list()).clone()
     }
 
     /// Returns the lasting state of a partition.
@@ -96,20 +85,12 @@ impl Call<'_> {
     /// # Errors
     /// [`FsError::NotFound`] when the partition is gone.
     pub(super) fn view(&self, key: &PartitionKey) -> Result<Arc<PartitionView>, FsError> {
-        self.views.get(self.options, &self.tree(), key)
+        Ok(self.views.get(self.options, &self.tree(), (key.topic.clone(), key.label.clone()))?)
     }
 
     /// Like [`Self::view`], for a partition of [`Self::tree`].
     pub(super) fn view_of(&self, partition: &Partition) -> Result<Arc<PartitionView>, FsError> {
-        let (topic, label) = (partition.name.topic.as_str().into(), partition.label.as_str().into());
-        self.view(&PartitionKey { topic, label, isolation: Isolation::default(), is_decoded: false })
-    }
-
-    /// Returns the lasting states of a topic's partitions, in order. There are none if the topic doesn't exist.
-    pub(crate) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, FsError> {
-        let tree = self.tree();
-        tree.check_listed(topic)?;
-        tree.numbered(topic).map(|partition| self.view_of(partition)).collect()
+        Ok(self.view_in(&self.tree(), partition)?)
     }
 
     /// Prepares a loop over all partitions of a topic: a cluster is asked for their offsets in one round trip.

@@ -3,11 +3,12 @@
 use std::io;
 
 use crate::client::{ClientError, ErrorKind};
+use crate::input::error::LineError;
+use crate::input::writer::WriteError;
 use crate::log::LogError;
+use crate::opened::error::{GROUP_DENIED, LookUpError};
 use crate::units::PartitionId;
 use crate::view::error::ViewError;
-use crate::view::lines::error::LineError;
-use crate::view::lines::writer::WriteError;
 use crate::write::append::appender::AppendError;
 use crate::write::append::owned::OpenError;
 use crate::write::append::producer::is_content_refused;
@@ -117,6 +118,20 @@ pub const OFFSETS: &str = "earliest, latest, high-watermark, last-stable, max-ti
 impl From<LogError> for FsError {
     fn from(error: LogError) -> Self {
         Self::View(ViewError::Log(error))
+    }
+}
+
+impl From<LookUpError> for FsError {
+    fn from(error: LookUpError) -> Self {
+        match error {
+            LookUpError::PartitionGone | LookUpError::NoGroups | LookUpError::NoSuchGroup => Self::NotFound,
+            LookUpError::GroupDenied { name } => {
+                let source = io::Error::new(io::ErrorKind::PermissionDenied, GROUP_DENIED);
+                Self::Source { path: format!("group {name}"), source }
+            }
+            LookUpError::GroupUnknown { .. } => Self::Unknown { reason: error.to_string() },
+            LookUpError::Unreadable(error) => Self::View(error),
+        }
     }
 }
 

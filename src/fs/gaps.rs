@@ -1,27 +1,21 @@
-//! Collects the gaps of a file or a topic, and obeys `on_damage`. [`crate::view::records::gaps`] judges each partition.
+//! Collects the gaps of a file, and obeys `on_damage`. [`crate::view::records::gaps`] judges each partition.
 
 use std::ops::Range;
-use std::path::Path;
 
-use crate::catalog::abandoned::Abandoned;
-use crate::catalog::coordinators::spread::Spread;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::metadata;
 use crate::fs::names::node::{
     AT_OPENING, AllItem, AllKind, FollowStart, Item, Node, PartitionKey, RecordsKind,
 };
-use crate::fs::names::time_names::Unit;
 use crate::log::LogError;
 use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
-use crate::log::metadata::Cluster;
 use crate::log::partition::{ALL_OFFSETS, Partition};
-use crate::units::{Offset, PartitionId, Period, Timestamp, TopicPartition};
+use crate::opened::time_names::Unit;
+use crate::opened::topic_gaps;
+use crate::opened::topic_gaps::AskedRange;
+use crate::units::{Offset, Period, Timestamp, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
-
-/// The most ranges of absent partitions that a message names.
-const MAX_NAMED: usize = 10;
 
 /// When a file is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +48,7 @@ enum Selects {
 /// Warns of the gaps of a file. With `on_damage=error` it fails at the first fault.
 pub(crate) fn check(call: &Call<'_>, node: &Node, moment: Moment) -> Result<(), FsError> {
     let Some(topic) = node.topic() else { return Ok(()) };
-    obey(call, topic, of_file(call, node, moment)?)?;
+    topic_gaps::obey(call.opened, topic, of_file(call, node, moment)?)?;
     // A read never reaches the end of such a file.
     if moment == Moment::Start
         && matches!(node, Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)))
@@ -77,45 +71,13 @@ pub(super) fn check_opened(call: &Call<'_>, node: &Node) -> Result<(), FsError> 
     check(call, node, Moment::Start)?;
     if call.of_topic(topic).scope().fail_on_damage {
         let gaps = of_file(call, node, Moment::End)?;
-        obey(call, topic, gaps.into_iter().filter(|gap| gap.cause() != Cause::Damage).collect())?;
+        topic_gaps::obey(
+            call.opened,
+            topic,
+            gaps.into_iter().filter(|gap| gap.cause() != Cause::Damage).collect(),
+        )?;
     }
     Ok(())
-}
-
-/// Obeys `on_damage` for an answer from the files of a coordinators' topic, or from `only` one of its partitions.
-pub(super) fn check_state_topic(
-    call: &Call<'_>,
-    topic: &str,
-    only: Option<PartitionId>,
-    spread: &Spread,
-) -> Result<(), FsError> {
-    let tree = call.tree();
-    let mut gaps = tree.archive_gaps().to_vec();
-    for partition in tree.numbered(topic).filter(|partition| !partition.makes_segments()) {
-        let number = partition.name.partition;
-        if only.is_some_and(|only| only != number) {
-            continue;
-        }
-        gaps.extend_from_slice(tree.replica_gaps(partition));
-        if !spread.missing.contains(&number) {
-            gaps.extend(partition.lost_start()?.into_iter().chain(partition.lost_end()?));
-        }
-        let is_named = spread.damaged.contains(&number) || spread.missing.contains(&number);
-        if is_named && call.of_topic(topic).scope().fail_on_damage {
-            gaps.push(Gap::at(
-                partition.origin.path(),
-                Cause::Unreadable,
-                "some of its records can't be read",
-            ));
-        } else if spread.damaged.contains(&number) {
-            gaps.push(Gap::at(
-                partition.origin.path(),
-                Cause::Unexplained,
-                "corrupt data may hide newer commits or states than those shown",
-            ));
-        }
-    }
-    obey(call, topic, gaps)
 }
 
 /// Compares the uploads to a tiered store that a file needs. Returns whether its name has to be looked up again.
@@ -172,91 +134,13 @@ pub(super) const fn has_records(node: &Node) -> bool {
     node.format().is_some() || matches!(node, Node::Of(_, Item::Record(..)))
 }
 
-pub(super) fn obey(call: &Call<'_>, topic: &str, gaps: Vec<Gap>) -> Result<(), FsError> {
-    Ok(call.of_topic(topic).scope().check(gaps, &call.views.shared.warnings)?)
-}
-
-/// Returns the gaps of a topic that lie in none of its partitions.
-pub(crate) fn of_topic(call: &Call<'_>, topic: &str) -> Vec<Gap> {
-    let tree = call.tree();
-    let mut gaps = tree.listing_gaps(&|other| other == topic);
-    gaps.extend(tree.mixed_topics(topic));
-    // A user who names one partition's directory, or one broker, knows that there are others.
-    if call.source.data_directories().next().is_some() {
-        gaps.extend(absent_partitions(call, topic));
-    }
-    gaps.extend(abandoned(call, topic));
-    gaps
-}
-
-/// Warns the reader of a partition that has a stray or deleted copy. A copy that the user names by its label has no such gaps.
-pub(crate) fn beside_partition(call: &Call<'_>, topic: &str, label: &str) -> Vec<Gap> {
-    let has_copies = label.parse().is_ok_and(|number| call.tree().has_copies(topic, number));
-    if has_copies { abandoned(call, topic) } else { Vec::new() }
-}
-
-/// Names the stray and deleted partitions of a topic, which may have been created again.
-fn abandoned(call: &Call<'_>, topic: &str) -> Vec<Gap> {
-    call.source.abandoned_of(&call.tree(), topic).iter().map(Abandoned::gap).collect()
-}
-
-/// Returns the gaps that make the start and end offsets of a topic wrong. The overview itself names unreadable partitions.
-pub(crate) fn of_overview(call: &Call<'_>, topic: &str) -> Vec<Gap> {
-    let tree = call.tree();
-    let mut gaps = of_topic(call, topic);
-    for partition in tree.numbered(topic).filter(|partition| !partition.makes_segments()) {
-        let view = call.views.get_or_temporary(&topic.into(), &call.of_topic(topic), partition);
-        gaps.extend_from_slice(tree.replica_gaps(partition));
-        gaps.extend(Snapshot::new(view).gaps_around(&ALL_OFFSETS).unwrap_or_default());
-    }
-    gaps
-}
-
-/// Returns the number of a topic's partitions. A directory may hold only some of them.
-pub(crate) fn partition_count(call: &Call<'_>, topic: &str) -> PartitionId {
-    let tree = call.tree();
-    let last = tree
-        .numbered(topic)
-        .last()
-        .map(|last| last.last_checkpointed_sibling().unwrap_or(last.name.partition));
-    let own_directory = call.source.data_directory_of_all(topic);
-    // A topic on a local disk must stay readable while another data directory hangs.
-    let is_local = own_directory.is_some_and(|path| tree.remote_device(&path).is_none());
-    let configs = match call.source.has_local_files() {
-        true if is_local => metadata::ask(call, metadata::TIMEOUT, Cluster::now),
-        true => Some(call.cluster.now()),
-        false => None,
-    };
-    let noted = || tree.numbered(topic).next()?.noted(|note| Some(note.description.partitions));
-    let stated = configs.and_then(|configs| configs.partitions(topic)).or_else(noted);
-    stated.max(last.map(|last| last.saturating_add(1))).unwrap_or(0)
-}
-
-/// Names the partitions of a topic that the source doesn't hold.
-pub(crate) fn absent_partitions(call: &Call<'_>, topic: &str) -> Option<Gap> {
-    let tree = call.tree();
-    let held = tree.numbered(topic).map(|partition| partition.name.partition);
-    let mut names = Vec::new();
-    let mut next = 0;
-    for number in held.chain([partition_count(call, topic)]) {
-        match number - next {
-            ..=0 => {}
-            1 => names.push(format!("{topic}/{next}")),
-            _ => names.push(format!("{topic}/{next}-{}", number - 1)),
-        }
-        next = number.saturating_add(1);
-    }
-    let more = if names.len() > MAX_NAMED { " and others" } else { "" };
-    names.truncate(MAX_NAMED);
-    let text = format!("the topic also has {}{more}, which the source doesn't hold", names.join(", "));
-    (!names.is_empty()).then(|| Gap::at(Path::new(&call.source.spec), Cause::AbsentPartition, text))
-}
-
 fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsError> {
     let mut gaps = match (moment, node) {
-        (Moment::Start, Node::OfAll(key, _)) if has_records(node) => of_topic(call, &key.topic),
+        (Moment::Start, Node::OfAll(key, _)) if has_records(node) => {
+            topic_gaps::of_topic(call.opened, &call.tree(), &key.topic)
+        }
         (Moment::Start, Node::Of(key, _)) if has_records(node) => {
-            beside_partition(call, &key.topic, &key.label)
+            topic_gaps::beside_partition(call.opened, &call.tree(), &key.topic, &key.label)
         }
         (Moment::Start, _) => Vec::new(),
         (Moment::End, _) => call.tree().archive_gaps().to_vec(),
@@ -326,22 +210,16 @@ impl Share {
             wanted.start = ALL_OFFSETS.start;
         }
         if moment == Moment::Start {
-            let mut gaps = Vec::new();
+            let mut asked =
+                AskedRange { offsets: wanted, since: None, is_fixed, passes_open_transactions: false };
             if let Some(time) = self.start_time(&snapshot) {
                 let first = snapshot.first_at(time)?.map_or_else(|| snapshot.end(), Ok)?;
                 // Otherwise the time may reach back before the log, where another copy may have records.
                 if first > snapshot.start()? {
-                    wanted.start = first;
-                    gaps = snapshot.gaps_skipped_by_time(time, first)?;
+                    (asked.offsets.start, asked.since) = (first, Some(time));
                 }
             }
-            gaps.extend(snapshot.gaps_before(&wanted)?);
-            gaps.extend(snapshot.passed_cut(wanted.end)?);
-            gaps.extend(
-                call.tree().replica_gaps(partition).iter().filter(|gap| gap.touches(&wanted)).cloned(),
-            );
-            gaps.extend((!is_fixed).then(|| call.tree().outdated_choice(partition)).flatten());
-            return Ok(gaps);
+            return Ok(topic_gaps::known_before(&call.tree(), &snapshot, &asked)?);
         }
         if !is_fixed && snapshot.end_up_to(wanted.end.next())? <= wanted.end {
             wanted.end = ALL_OFFSETS.end;

@@ -9,7 +9,6 @@
 //! | [`attributes`] | `stat`: type, size, times and access of a node |
 //! | `log_ends` | gives `tail` the end of a log that was never measured |
 //! | [`appending`] | turns written lines into records, and deletes old records |
-//! | [`options`] | the options of a mount, and of single topics |
 //! | [`coordinators`] | consumer groups and transactions as files |
 //! | [`metrics`] | statistics of the mount |
 //!
@@ -21,11 +20,9 @@
 //! 3. [`mounted`] has the type `Fs`, which holds the parts.
 //! 4. The parts own their methods: `Names`, `OpenFiles`, `ContentCache`, `Rights` and `Writing`. `silence` records
 //!    which data directories do not answer.
-//! 5. `call` keeps the topics and partitions that one call has listed, `metadata` reads their configs, and `schemas` finds their schemas.
-//!    `gaps` finds the records that a file or a topic lacks, and `key_partitions` the partitions that can't have a key.
-//!    `narrowing` finds the size of a scan.
-//! 6. `views` keeps the state of topics and partitions between calls. `remarks` keeps warnings, and `sampling` how a topic is encoded.
-//! 7. Nodes, the grammar of names, options and errors.
+//! 5. `call` keeps the topics and partitions that one call has listed, and `schemas` finds their schemas. `gaps` finds the
+//!    records that a file lacks, and `narrowing` the size of a scan.
+//! 6. Nodes, the grammar of names, and errors.
 //!
 //! [`request`] and `released` only have wrappers for programs that were written against an earlier release.
 //!
@@ -34,7 +31,6 @@
 //! | part | where | holds |
 //! |---|---|---|
 //! | `Names` | `names` | the inodes that the kernel knows, and where each `tail` begins |
-//! | `Views` | `views` | the options of each topic, and one `PartitionView` for each partition that was used |
 //! | `ContentCache` | `content` | the files of records, which all their readers share, and the logs that `dump/` reads |
 //! | `OpenFiles` | `open_files` | handles, growing files, and measurements in the background |
 //! | `Rights` | `attributes::rights` | the permissions of the source's files |
@@ -48,29 +44,24 @@ pub mod coordinators;
 pub mod error;
 pub(crate) mod gaps;
 mod idle;
-mod key_partitions;
 mod log_ends;
 mod look_ups;
-mod metadata;
 pub mod metrics;
 pub mod mounted;
 pub mod names;
 pub(crate) mod narrowing;
 pub mod open_files;
 mod operations;
-pub mod options;
 mod released;
-mod remarks;
 mod renewal;
 pub mod request;
-mod sampling;
 mod schemas;
 mod silence;
-mod views;
 
 // The paths of the first release.
 #[doc(hidden)]
 pub use {
+    crate::opened::options::{self, topic_configs, topic_options},
     appending::topics,
     attributes::{caching, stat},
     content::{files, manifest, overview},
@@ -78,5 +69,4 @@ pub use {
     mounted::Fs,
     names::{by_key, forgetting, inodes, key_names, listing, lookup, node, node::Node, time_names, walk},
     open_files::{follow, growing, handles, measuring, waiting},
-    options::{topic_configs, topic_options},
 };

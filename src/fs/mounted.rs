@@ -1,12 +1,10 @@
 //! The type [`Fs`]: a mounted source and its parts. Its methods for the calls of the kernel are in `operations`.
 
-use std::collections::HashSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use crate::decode::TopicSchemas;
 use crate::fs::appending::Writing;
 use crate::fs::attributes::Owner;
 use crate::fs::attributes::profiles::Profiles;
@@ -15,8 +13,6 @@ use crate::fs::call::{Call, Listed};
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::not_text::NotText;
 use crate::fs::error::FsError;
-use crate::fs::key_partitions;
-use crate::fs::metadata;
 use crate::fs::metrics::topics::Topics;
 use crate::fs::names::grammar::ViewName;
 use crate::fs::names::lookup::Resolver;
@@ -24,23 +20,18 @@ use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::names::{Names, all};
 use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::waiting::Waiting;
-use crate::fs::open_files::watches::Watches;
-use crate::fs::options::Options;
-use crate::fs::options::topic_configs::TopicConfigs;
-use crate::units::TopicPartition;
+use crate::opened::options::Options;
+use crate::opened::options::topic_configs::TopicConfigs;
 
 use crate::catalog::Catalog;
 use crate::catalog::coordinators::Coordinators;
 use crate::fs::silence::Silences;
-use crate::fs::views::{OfTopic, Views};
 use crate::log::LogError;
 use crate::log::metadata::Cluster;
-use crate::log::partition::Partition;
-use crate::log::sidecar::Sidecars;
-use crate::storage::files::page_cache::PageCache;
+use crate::opened::source::{Opened, OpenedSource};
+use crate::opened::views::{OfTopic, Views};
 use crate::storage::watch::Watch;
 use crate::threads::signal::Signal;
-use crate::view::caches::shared::Shared;
 use crate::view::formats::format::Formats;
 use crate::view::records::partition_view::PartitionView;
 
@@ -94,20 +85,17 @@ impl Fs {
 
     /// Shows the partitions of an open source.
     pub fn of(source: Catalog, options: Options, config_text: String) -> Self {
-        PageCache::of_process().set_limit(options.page_cache);
-        let shared = Arc::new(Shared::new(
-            open_sidecars(&options),
-            options.key_space(),
-            options.max_read_rate,
-            source.pool().unpacked.clone(),
-        ));
-        let signal = Arc::new(Signal::default());
+        Self::showing(OpenedSource::new(source, options), config_text)
+    }
+
+    pub(crate) fn showing(opened: OpenedSource, config_text: String) -> Self {
+        let OpenedSource { source, options, cluster, coordinators, views, signal, watch } = opened;
         let process = std::fs::metadata("/proc/self").ok();
         let (uid, gid) = process.map_or((0, 0), |meta| (meta.uid(), meta.gid()));
         Self {
-            cluster: Arc::new(Cluster::of(&source, options.of_source())),
-            coordinators: Coordinators::of(&source),
-            views: Views::new(shared, options.schema_places(&source), source.archives.transactions.clone()),
+            cluster,
+            coordinators,
+            views,
             source,
             config_text,
             started: SystemTime::now(),
@@ -120,17 +108,21 @@ impl Fs {
             writing: OnceLock::new(),
             topic_counts: Topics::default(),
             silences: Silences::default(),
-            watch: Watch::new(signal.clone()),
+            watch,
             signal,
             options,
         }
     }
 
+    pub(crate) fn opened(&self) -> Opened<'_> {
+        let Self { source, options, cluster, coordinators, views, signal, watch, .. } = self;
+        Opened { source, options, cluster, coordinators, views, signal, watch }
+    }
+
     /// Begins a call, which lists the source again.
     pub(crate) fn call(&self) -> Call<'_> {
-        let Self { source, options, views, cluster, coordinators, signal, watch, .. } = self;
         let (started, is_writable, listed) = (self.started, self.is_writable(), Listed::default());
-        Call { source, options, views, cluster, coordinators, signal, watch, started, is_writable, listed }
+        Call { opened: self.opened(), started, is_writable, listed }
     }
 
     pub(super) fn resolver<'a>(&'a self, call: &'a Call<'a>) -> Resolver<'a> {
@@ -159,7 +151,7 @@ impl Fs {
 
     /// Returns the current configs of a topic.
     pub fn configs_of(&self, topic: &str) -> TopicConfigs {
-        metadata::configs_of(&self.call(), topic)
+        self.opened().configs_of(topic)
     }
 
     /// Returns who may list each directory that SOURCE names. Directories that don't answer are left out.
@@ -190,39 +182,6 @@ impl Fs {
         self.call().view(key)
     }
 
-    /// See [`Call::views_of`].
-    pub(crate) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, FsError> {
-        self.call().views_of(topic)
-    }
-
-    /// Returns the lasting states of any partitions.
-    pub(crate) fn views_of_all<'a>(
-        &self,
-        partitions: impl Iterator<Item = &'a Partition>,
-    ) -> Result<Vec<Arc<PartitionView>>, FsError> {
-        let call = self.call();
-        partitions.map(|partition| call.view_of(partition)).collect()
-    }
-
-    /// See [`key_partitions::ruled_out`].
-    pub(crate) fn partitions_without<'a>(
-        &self,
-        key: &[u8],
-        views: impl Iterator<Item = &'a Arc<PartitionView>>,
-    ) -> HashSet<TopicPartition> {
-        key_partitions::ruled_out(&self.call(), key, views)
-    }
-
-    /// Counts the changes of a partition while the result is kept, and raises [`Self::signal`] at each.
-    pub(crate) fn watches_of(&self, view: &PartitionView) -> Watches {
-        Watches::of_partition(&self.call(), view)
-    }
-
-    /// Returns the schemas of a topic, which needn't exist.
-    pub(crate) fn schemas_of(&self, topic: &str) -> Arc<TopicSchemas> {
-        self.call().schemas_of(topic)
-    }
-
     /// Returns the data directory that a node's records are in, without reading the source; `None` if they are in
     /// several.
     pub fn data_directory_of(&self, ino: u64) -> Option<Arc<Path>> {
@@ -237,18 +196,6 @@ impl Fs {
             }
             Node::Topic(topic) => self.source.data_directory_of(topic, Some(ViewName::parse(&name).label)),
             node => self.call().data_directory_of(node),
-        }
-    }
-}
-
-/// Opens the cache. Without one, sizes are only measured more often.
-fn open_sidecars(options: &Options) -> Option<Sidecars> {
-    let directory = options.used_cache_dir()?;
-    match Sidecars::open(directory, options.cache_limit) {
-        Ok(sidecars) => Some(sidecars),
-        Err(error) => {
-            tracing::info!(directory = %directory.display(), %error, "no cache: sizes are measured at each mount");
-            None
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Says how large a scan is, and how the user can narrow it.
+//! Says how large the scan for a file is.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -6,35 +6,14 @@ use std::rc::Rc;
 use crate::fs::attributes::estimates;
 use crate::fs::call::Call;
 use crate::fs::names::node::{AllItem, AllKind, Item, Node, RecordsKind};
-use crate::fs::options::Options;
 use crate::log::LogError;
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
+use crate::opened::hints::{OF_DECODED_KEY, OF_KEY};
 use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
-use crate::view::condition::Condition;
 use crate::view::find::key_search;
-use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
-
-pub(crate) const OF_RECORDS: &str = "To read less, name a partition, or add a start such as --from last-1h";
-const OF_KEY: &str = "To read only the key's partition, name the producers' partitioner: -o key_partitioner=murmur2 for Java, or crc32 for \
-    librdkafka. That misses records written before partitions were added";
-const OF_DECODED_KEY: &str = "Decoded keys are not in the saved index, so each command scans for them. To look up several keys, \
-    use by-key/ in a mount, which keeps their index while it runs";
-
-/// Returns the advice for a scan of these partitions that chooses records by `condition`.
-pub(crate) fn of_search<'a>(
-    options: &Options,
-    condition: &Condition,
-    mut views: impl Iterator<Item = &'a PartitionView>,
-) -> &'static str {
-    let Some(key) = condition.key() else { return OF_RECORDS };
-    if views.any(|view| view.may_show_key_if(key, || Ok(view.has_met_decodable_keys())).unwrap_or(false)) {
-        return OF_DECODED_KEY;
-    }
-    if options.client.key_partitioner.is_none() { OF_KEY } else { OF_RECORDS }
-}
 
 /// Prepares a look-up by key, which may have to index these logs, and begins its step. A mount shows no steps, so it gets none.
 pub(super) fn begin_indexing(call: &Call<'_>, logs: &[Rc<Snapshot>]) -> Result<Option<Step>, LogError> {

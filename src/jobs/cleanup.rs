@@ -1,7 +1,7 @@
 //! The records that a topic's configuration lets Kafka remove.
 
-use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::log::notes::Description;
+use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::units::Timestamp;
 
 const DEFAULT_RETENTION_MS: &str = "604800000";

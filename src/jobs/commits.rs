@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::catalog::coordinators::groups::{Group, GroupType};
 use crate::client::ErrorKind;
-use crate::fs::coordinators::answers::all_groups;
-use crate::fs::error::FsError;
-use crate::fs::mounted::Fs;
 use crate::jobs::selection::some_of;
 use crate::log::backup::topics::{Commit, Commits};
 use crate::net::retry::Pauses;
+use crate::opened::error::LookUpError;
+use crate::opened::groups;
+use crate::opened::source::Opened;
 use crate::units::Offset;
 use crate::view::reports::coordinators::gaps;
 
@@ -29,8 +29,8 @@ pub(super) struct GroupOffsets {
     pub(super) may_lack_groups: bool,
 }
 
-pub(super) fn read(fs: &Fs) -> GroupOffsets {
-    if let Some(run) = fs.source.backup() {
+pub(super) fn read(opened: Opened<'_>) -> GroupOffsets {
+    if let Some(run) = opened.source.backup() {
         let topics = &run.topics;
         let by_topic =
             topics.current.iter().map(|(name, topic)| (name.clone(), topic.commits.clone())).collect();
@@ -38,15 +38,15 @@ pub(super) fn read(fs: &Fs) -> GroupOffsets {
             .map(|texts| texts.iter().map(|text| format!("when the backup was taken: {text}")).collect());
         return GroupOffsets { by_topic, faults, warnings, ..GroupOffsets::default() };
     }
-    let mut offsets = read_once(fs);
+    let mut offsets = read_once(opened);
     // The first reading may itself have waited that long for a former coordinator.
     let deadline = Instant::now() + HANDOVER_TIME;
-    let Some(cluster) = fs.source.services().coordinators else { return offsets };
+    let Some(cluster) = opened.source.services().coordinators else { return offsets };
     let mut pauses = Pauses::new();
     while !offsets.faults.is_empty()
         && pauses.sleep_before(deadline, &"the offsets of some groups can't be read yet")
     {
-        offsets = read_once(fs);
+        offsets = read_once(opened);
     }
     if cluster.may_hide_groups() {
         offsets.warnings.push(
@@ -59,9 +59,9 @@ pub(super) fn read(fs: &Fs) -> GroupOffsets {
     offsets
 }
 
-fn read_once(fs: &Fs) -> GroupOffsets {
+fn read_once(opened: Opened<'_>) -> GroupOffsets {
     let mut offsets = GroupOffsets { may_lack_groups: true, ..GroupOffsets::default() };
-    match all_groups(&fs.call()) {
+    match groups::read(opened, None) {
         Ok(mut groups) => {
             let denied = groups
                 .spread
@@ -75,7 +75,7 @@ fn read_once(fs: &Fs) -> GroupOffsets {
             offsets.may_lack_groups = !denied.is_empty() || !offsets.faults.is_empty();
             groups.found.into_iter().for_each(|group| offsets.add(group));
         }
-        Err(FsError::NotFound) => {
+        Err(LookUpError::NoGroups) => {
             offsets.warnings.push(format!("the source has no {OFFSETS_TOPIC}, so its groups are not known"));
         }
         Err(error) => offsets.faults.push(format!("the groups can't be read: {error}")),

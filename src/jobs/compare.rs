@@ -16,10 +16,10 @@ use super::alignment::hash;
 use super::cleanup::Cleanup;
 use super::descriptions::describe;
 use super::removals::{self, Removed, Verdict};
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
+use crate::opened::source::Opened;
 use crate::reader::piece::{Piece, Turn};
 use crate::reader::plan::{self, Plan, Wanted, count};
 use crate::reader::rounds::{self, Receiver};
@@ -60,15 +60,15 @@ struct Digests<'a> {
 }
 
 pub(crate) fn compare(
-    sources: [&Fs; 2],
+    sources: [Opened<'_>; 2],
     pairs: &[[Arc<PartitionView>; 2]],
     observer: Observer<'_>,
 ) -> anyhow::Result<Vec<Compared>> {
     let [first, second] =
         [0, 1].map(|side| Digests::plan(sources[side], pairs.iter().map(|pair| &pair[side]), observer));
     observer.begin("comparing", first.1.iter().chain(&second.1).map(|piece| count(&piece.offsets())).sum());
-    let read = |fs, (mut digests, pieces): (Digests<'_>, _)| {
-        let Ok(()) = rounds::read(fs, &Hashing, pieces, &mut digests);
+    let read = |opened, (mut digests, pieces): (Digests<'_>, _)| {
+        let Ok(()) = rounds::read(opened, &Hashing, pieces, &mut digests);
         digests.all
     };
     let mut others = Vec::new();
@@ -98,7 +98,7 @@ pub(crate) fn compare(
 
 /// Reads the `unequal` pairs again. Each comes with its index and the ends of its hashes.
 fn examine(
-    sources: [&Fs; 2],
+    sources: [Opened<'_>; 2],
     pairs: &[[Arc<PartitionView>; 2]],
     unequal: Vec<(usize, [Offset; 2])>,
     all: &mut [Compared],
@@ -135,7 +135,7 @@ fn examine(
 
 /// Returns the current offsets of partitions, each with the cleanup of its topic.
 fn plan_again<'a>(
-    fs: &Fs,
+    opened: Opened<'_>,
     views: impl Iterator<Item = &'a Arc<PartitionView>>,
     observer: Observer<'_>,
 ) -> anyhow::Result<Vec<(Plan, Cleanup)>> {
@@ -143,13 +143,13 @@ fn plan_again<'a>(
     let topics = Vec::from_iter(
         wanted.iter().map(|one| one.view.partition.name.topic.as_str()).collect::<BTreeSet<_>>(),
     );
-    let descriptions = describe(fs, &topics).all;
+    let descriptions = describe(opened, &topics).all;
     let cleanups: HashMap<_, _> = topics.into_iter().zip(descriptions.iter().map(Cleanup::of)).collect();
-    if fs.source.services().brokers.is_some() && cleanups.values().any(Option::is_none) {
+    if opened.source.services().brokers.is_some() && cleanups.values().any(Option::is_none) {
         observer.warn("without the ACL DESCRIBE_CONFIGS, retention and compaction look like a difference");
     }
     let mut plans = Vec::new();
-    for planned in plan::plan_anew(fs, &wanted) {
+    for planned in plan::plan_anew(opened, &wanted) {
         let planned = planned.map_err(|gap| anyhow!("{gap}"))?;
         let cleanup = cleanups[planned.snapshot.partition.name.topic.as_str()].unwrap_or_default();
         plans.push((planned, cleanup));
@@ -181,14 +181,14 @@ fn first_difference(
 
 impl<'a> Digests<'a> {
     fn plan<'b>(
-        fs: &Fs,
+        opened: Opened<'_>,
         views: impl Iterator<Item = &'b Arc<PartitionView>>,
         observer: Observer<'a>,
     ) -> (Self, Vec<Piece>) {
         let mut all = Vec::new();
         let mut pieces = Vec::new();
         let wanted: Vec<_> = views.map(Wanted::committed).collect();
-        for (lane, planned) in plan::plan(fs, &wanted).into_iter().enumerate() {
+        for (lane, planned) in plan::plan(opened, &wanted).into_iter().enumerate() {
             match planned {
                 Ok(planned) => {
                     let gaps =

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use crate::format::batch::Batch;
 use crate::format::recut;
-use crate::fs::mounted::Fs;
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
 use crate::log::partition::Partition;
+use crate::opened::source::Opened;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::records::snapshot::Snapshot;
 use crate::write::append::topics;
@@ -62,8 +62,8 @@ pub(super) fn batch_before(snapshot: &Snapshot, next: Offset) -> Result<Option<L
 }
 
 /// Returns the text that tells a topic from an earlier one of its name; `None` before Kafka 2.8.
-pub(super) fn topic_id(fs: &Fs, partition: &Partition) -> Option<String> {
-    let id = match fs.source.services().brokers {
+pub(super) fn topic_id(opened: Opened<'_>, partition: &Partition) -> Option<String> {
+    let id = match opened.source.services().brokers {
         Some(cluster) => cluster.last_metadata().topic(&partition.name.topic)?.id,
         None => topics::topic_id(partition.origin.directory()?),
     };
@@ -71,9 +71,9 @@ pub(super) fn topic_id(fs: &Fs, partition: &Partition) -> Option<String> {
 }
 
 /// A cluster stays the same under another address, and a directory under another spelling.
-pub(super) fn source_identity(fs: &Fs) -> String {
+pub(super) fn source_identity(opened: Opened<'_>) -> String {
     if let Some(id) =
-        fs.source.services().brokers.and_then(|cluster| cluster.last_metadata().cluster_id.clone())
+        opened.source.services().brokers.and_then(|cluster| cluster.last_metadata().cluster_id.clone())
     {
         return format!("cluster {id}");
     }
@@ -82,5 +82,5 @@ pub(super) fn source_identity(fs: &Fs) -> String {
             .canonicalize()
             .map_or_else(|_| place.trim_end_matches('/').to_owned(), |path| path.display().to_string())
     };
-    Vec::from_iter(fs.source.spec.split(',').map(absolute)).join(",")
+    Vec::from_iter(opened.source.spec.split(',').map(absolute)).join(",")
 }

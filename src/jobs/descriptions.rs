@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use crate::client::{ClientError, ErrorKind};
-use crate::fs::gaps;
-use crate::fs::mounted::Fs;
-use crate::fs::options::Options;
-use crate::fs::options::topic_options::CONFIGS;
 use crate::log::cleaner::Cleaner;
 use crate::log::metadata::TopicInCluster;
 use crate::log::notes::{Description, SavedConfigs};
+use crate::opened::options::Options;
+use crate::opened::options::topic_options::CONFIGS;
+use crate::opened::source::Opened;
+use crate::opened::topic_gaps;
 use crate::units::PartitionId;
 
 #[derive(Default)]
@@ -30,15 +30,15 @@ impl Descriptions {
 }
 
 /// A live cluster is asked once for all topics.
-pub(super) fn describe(fs: &Fs, topics: &[&str]) -> Descriptions {
-    let call = fs.call();
+pub(super) fn describe(opened: Opened<'_>, topics: &[&str]) -> Descriptions {
+    let tree = opened.source.tree();
     let mut found = Descriptions::default();
-    let Some(cluster) = fs.source.services().brokers else {
+    let Some(cluster) = opened.source.services().brokers else {
         for topic in topics {
-            let known = Some(call.tree().described(&fs.cluster, topic)).filter(|known| known.id.is_some());
-            let noted = || call.tree().numbered(topic).next()?.noted(|note| note.description.replicas);
-            let replicas = fs.cluster.now().replicas(topic, 0).or_else(noted);
-            found.add(gaps::partition_count(&call, topic), replicas, known);
+            let known = Some(tree.described(&opened.cluster, topic)).filter(|known| known.id.is_some());
+            let noted = || tree.numbered(topic).next()?.noted(|note| note.description.replicas);
+            let replicas = opened.cluster.now().replicas(topic, 0).or_else(noted);
+            found.add(topic_gaps::partition_count(opened, &tree, topic), replicas, known);
         }
         return found;
     };
@@ -53,7 +53,7 @@ pub(super) fn describe(fs: &Fs, topics: &[&str]) -> Descriptions {
             .topic(topic)
             .and_then(|topic| topic.partitions.iter().map(|one| one.replicas.len()).min());
         let known = configs.map(|configs| TopicInCluster::reported(None, configs));
-        found.add(gaps::partition_count(&call, topic), replicas, known);
+        found.add(topic_gaps::partition_count(opened, &tree, topic), replicas, known);
     }
     let is_failure =
         |error: &ClientError| !matches!(error.kind(), ErrorKind::NotAuthorized | ErrorKind::Unsupported);

@@ -8,15 +8,15 @@ use anyhow::bail;
 use crate::client::{Cluster, Intent, Settings};
 use crate::config::Config;
 use crate::format::names;
-use crate::fs::appending::topics::cluster_of;
-use crate::fs::appending::{chosen_config, replicas_warning};
-use crate::fs::mounted::Fs;
-use crate::fs::options::topic_configs::TopicConfigs;
-use crate::fs::options::topic_options::TopicPattern;
 use crate::jobs::refused_configs;
 use crate::log::metadata::{self, ClusterConfigs, TopicInCluster};
 use crate::log::notes::{Notes, TopicNote};
 use crate::log::source::services::TopicConfigs as _;
+use crate::opened::options::topic_configs::TopicConfigs;
+use crate::opened::options::topic_options::TopicPattern;
+use crate::opened::source::OpenedSource;
+use crate::opened::writers::cluster_of;
+use crate::opened::writers::{chosen_config, replicas_warning};
 use crate::reader::opening;
 use crate::units::{PartitionId, TopicPartition};
 use crate::write::append::config::LogConfig;
@@ -54,7 +54,7 @@ pub(crate) struct LazySource {
     spec: String,
     config: Config,
     /// It must stay open as long as its schemas are read.
-    opened: OnceLock<Result<Arc<Fs>, String>>,
+    opened: OnceLock<Result<Arc<OpenedSource>, String>>,
 }
 
 impl LazySource {
@@ -62,9 +62,11 @@ impl LazySource {
         Arc::new(Self { spec: spec.to_owned(), config: config.clone(), opened: OnceLock::new() })
     }
 
-    pub(crate) fn get(&self) -> Result<Arc<Fs>, String> {
+    pub(crate) fn get(&self) -> Result<Arc<OpenedSource>, String> {
         self.opened
-            .get_or_init(|| opening::open(&self.spec, &self.config).map_err(|error| error.to_string()))
+            .get_or_init(|| {
+                opening::open(&self.spec, &self.config).map(Arc::new).map_err(|error| error.to_string())
+            })
             .clone()
     }
 }
@@ -118,8 +120,10 @@ impl<'a> Destination<'a> {
         }
     }
 
-    pub(crate) fn open_for_reading(&self) -> anyhow::Result<Arc<Fs>> {
-        Ok(opening::open_uncached(self.spec, self.config).inspect(|fs| fs.source.keep_first_copies())?)
+    pub(crate) fn open_for_reading(&self) -> anyhow::Result<Arc<OpenedSource>> {
+        let opened = opening::open_uncached(self.spec, self.config)?;
+        opened.source.keep_first_copies();
+        Ok(Arc::new(opened))
     }
 
     /// Returns the cluster's metadata in the data directories; `None` for a live cluster.

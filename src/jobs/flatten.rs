@@ -10,7 +10,6 @@ use super::cut::verdict::Findings;
 use super::observer::Observer;
 use crate::format::flat::FlatBatch;
 use crate::format::names::INTERNAL_TOPICS;
-use crate::fs::mounted::Fs;
 use crate::inspect::salvage::flat::FlatLog;
 use crate::inspect::salvage::plan::{Job, Plan};
 use crate::inspect::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
@@ -18,6 +17,7 @@ use crate::inspect::salvage::{Options, Writing};
 use crate::log::LogError;
 use crate::log::backup::manifest::Verdict;
 use crate::log::gap::Gap;
+use crate::opened::source::Opened;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Wanted, count};
 use crate::reader::rounds::{self, Receiver};
@@ -54,7 +54,7 @@ struct Writer<'a> {
 }
 
 pub(crate) fn run(
-    fs: &Fs,
+    opened: Opened<'_>,
     mut plan: Plan,
     request: &Request<'_>,
     observer: Observer<'_>,
@@ -68,27 +68,27 @@ pub(crate) fn run(
     );
     if request.cuts_disks {
         let topics: BTreeSet<_> = plan.jobs.iter().map(|job| job.partition.name.topic.as_str()).collect();
-        disks::apply(fs, &Vec::from_iter(topics))?;
+        disks::apply(opened, &Vec::from_iter(topics))?;
     }
-    let views = fs.views_of_all(plan.jobs.iter().map(|job| &*job.partition))?;
-    let logs = plan::plan(fs, &Vec::from_iter(views.iter().map(Wanted::committed)));
+    let views = opened.views_of_all(plan.jobs.iter().map(|job| &*job.partition))?;
+    let logs = plan::plan(opened, &Vec::from_iter(views.iter().map(Wanted::committed)));
     let logs: Vec<_> = logs.into_iter().collect::<Result<_, _>>().map_err(|gap| anyhow!("{gap}"))?;
     if request.options.writing == Writing::Files {
         plan.create(request.out)?;
     }
     observer.begin("flattening", logs.iter().map(|log| count(&log.offsets)).sum());
-    let mut gaps = fs.source.tree().archive_gaps().to_vec();
+    let mut gaps = opened.source.tree().archive_gaps().to_vec();
     let mut reports = Vec::new();
     let mut has_transactions = BTreeMap::new();
     for (job, log) in plan.jobs.iter().zip(logs) {
-        let written = write(fs, job, log, request.options, observer)?;
+        let written = write(opened, job, log, request.options, observer)?;
         reports.push(written.report);
         gaps.extend(written.gaps);
         *has_transactions.entry(job.partition.name.topic.as_str()).or_default() |= written.has_transactions;
     }
     let has_faults =
         gaps.iter().any(Gap::is_fault) || plan.left_out.iter().any(|file| file.weight == Weight::Loss);
-    let verdict = Findings { has_transactions, has_faults, is_cut: request.cuts_disks }.verdict(fs);
+    let verdict = Findings { has_transactions, has_faults, is_cut: request.cuts_disks }.verdict(opened);
     plan.left_out.extend(gaps.iter().map(|gap| OmittedFile {
         path: gap.place().to_owned(),
         name: None,
@@ -100,7 +100,7 @@ pub(crate) fn run(
 }
 
 fn write(
-    fs: &Fs,
+    opened: Opened<'_>,
     job: &Job,
     plan: plan::Plan,
     options: Options,
@@ -117,7 +117,7 @@ fn write(
         has_transactions: false,
         observer,
     };
-    rounds::read(fs, &Flattening, Vec::from_iter(plan.into_piece(0)), &mut writer)?;
+    rounds::read(opened, &Flattening, Vec::from_iter(plan.into_piece(0)), &mut writer)?;
     let mut report = writer.log.finish()?;
     report.notes.extend(
         unfinished.map(|first| format!("unfinished transactions from offset {first} on are left out")),

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::client::probes::{HIDDEN_PARTITIONS, probe_names};
 use crate::client::{At, BrokerId, ClientError, Cluster, Committed, ErrorKind};
-use crate::fs::mounted::Fs;
 use crate::jobs::commits::{self, GroupOffsets, HANDOVER_TIME};
 use crate::log::backup::topics::Commit;
 use crate::net::retry::Pauses;
+use crate::opened::source::Opened;
 use crate::threads::side_by_side::Crew;
 use crate::units::{LeaderEpoch, TopicPartition};
 
@@ -31,16 +31,16 @@ enum Coordinators {
 }
 
 /// `earlier` are the groups of the previous run.
-pub(super) fn read(fs: &Fs, earlier: &BTreeSet<&String>) -> GroupOffsets {
-    let Some(cluster) = fs.source.services().coordinators else { return commits::read(fs) };
+pub(super) fn read(opened: Opened<'_>, earlier: &BTreeSet<&String>) -> GroupOffsets {
+    let Some(cluster) = opened.source.services().coordinators else { return commits::read(opened) };
     let cluster = cluster.with_timeout(HANDOVER_TIME);
     let deadline = Instant::now() + SETTLING_TIME;
     let mut pauses = Pauses::new();
     loop {
         let before = Coordinators::of(&cluster);
-        let mut groups = commits::read(fs);
+        let mut groups = commits::read(opened);
         if before == Coordinators::Unknown && is_short(&cluster, &groups) {
-            groups = commits::read(fs);
+            groups = commits::read(opened);
         }
         if before != Coordinators::Unknown && Coordinators::of(&cluster) != before {
             groups.faults.push("groups may be missing, since their coordinators keep changing".to_owned());

@@ -4,15 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::catalog::coordinators::groups::Group;
-use crate::fs::coordinators::answers;
-use crate::fs::error::FsError;
-use crate::fs::mounted::Fs;
-use crate::fs::names::grammar::GROUP_PREFIX;
-use crate::fs::names::time_names::{Clock, end_of_range};
-use crate::fs::names::typed_times::{argument, as_name};
-use crate::fs::options::Options;
 use crate::log::LogError;
 use crate::log::source::on_demand::Detail;
+use crate::opened::error::LookUpError;
+use crate::opened::groups::{self, GROUP_PREFIX};
+use crate::opened::options::Options;
+use crate::opened::source::Opened;
+use crate::opened::time_names::{Clock, end_of_range};
+use crate::opened::typed_times::{argument, as_name};
 use crate::reader::error::Error;
 use crate::units::{Offset, Timestamp, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
@@ -53,11 +52,11 @@ impl Bounds {
     }
 
     /// Gets the commits for each `group-NAME`. Call it before [`Self::in_topic`].
-    pub(crate) fn with_groups(mut self, fs: &Fs) -> Result<Self, Error> {
+    pub(crate) fn with_groups(mut self, opened: Opened<'_>) -> Result<Self, Error> {
         for (text, group) in self.texts.iter().zip(&mut self.groups) {
             let Some(name) = text.as_ref().and_then(|text| text.strip_prefix(GROUP_PREFIX)) else { continue };
-            let found = answers::checked_group(&fs.call(), name).map_err(|error| match error {
-                FsError::NotFound => {
+            let found = groups::checked(opened, name).map_err(|error| match error {
+                LookUpError::NoGroups | LookUpError::NoSuchGroup => {
                     Error::argument(format!("the source has no group {name}, or none that this user may see"))
                 }
                 other => Error::of_source(other),

@@ -1,8 +1,8 @@
 //! The errors of reading topics.
 
 use crate::config::ConfigError;
-use crate::fs::error::FsError;
 use crate::log::gap::Gap;
+use crate::opened::error::LookUpError;
 
 /// The reason why records can't be read. Its text names the place and the cause.
 #[derive(Debug, thiserror::Error)]
@@ -16,7 +16,7 @@ enum Reason {
     #[error(transparent)]
     Config(ConfigError),
     #[error(transparent)]
-    Source(FsError),
+    Source(LookUpError),
     #[error("{0}")]
     Gap(Gap),
 }
@@ -35,7 +35,7 @@ impl Error {
         Self(Box::new(Reason::Config(error)))
     }
 
-    pub(super) fn of_source(error: impl Into<FsError>) -> Self {
+    pub(super) fn of_source(error: impl Into<LookUpError>) -> Self {
         Self(Box::new(Reason::Source(error.into())))
     }
 

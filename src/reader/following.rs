@@ -1,14 +1,15 @@
 //! Reads partitions to their ends, and goes on whenever they have new records.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::fs::mounted::Fs;
-use crate::fs::open_files::watches::Watches;
 use crate::log::partition::look_at_all;
+use crate::opened::source::Opened;
 use crate::reader::piece::{Piece, Progress};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::Work;
+use crate::storage::watch::Watched;
 use crate::threads::progress;
 
 /// How often the receiver is asked for new partitions, and whether it is done.
@@ -30,26 +31,26 @@ pub(crate) trait Follower<T>: Receiver<T> {
 struct Idle {
     pieces: Vec<(Piece, Instant)>,
     /// By lane: the watches, and their number of changes before the last turn.
-    watches: HashMap<usize, (Watches, Option<u64>)>,
+    watches: HashMap<usize, (Vec<Arc<Watched>>, Option<u64>)>,
 }
 
 /// Ends when the receiver is done, or when no partition is left that it wants and that can be read.
 pub(crate) fn follow<W: Work, R: Follower<W::Output>>(
-    fs: &Fs,
+    opened: Opened<'_>,
     work: &W,
     mut pieces: Vec<Piece>,
     receiver: &mut R,
 ) -> Result<(), R::Error> {
     let mut idle = Idle::default();
     while !(receiver.is_done() || pieces.is_empty() && idle.pieces.is_empty()) {
-        let seen = fs.signal.count();
-        pieces.extend(idle.take_changed(fs));
+        let seen = opened.signal.count();
+        pieces.extend(idle.take_changed(opened));
         pieces.extend(receiver.new_pieces()?);
         if pieces.is_empty() {
-            fs.signal.wait_beyond(seen, Some(LOOK_INTERVAL));
+            opened.signal.wait_beyond(seen, Some(LOOK_INTERVAL));
             continue;
         }
-        rounds::round(fs, work, &mut pieces, receiver)?;
+        rounds::round(opened, work, &mut pieces, receiver)?;
         let ended = pieces
             .extract_if(.., |piece| !piece.is_open())
             .filter(|piece| piece.progress != Progress::Failed);
@@ -64,14 +65,16 @@ pub(crate) fn follow<W: Work, R: Follower<W::Output>>(
 
 impl Idle {
     /// Returns the pieces of the partitions that may have new records.
-    fn take_changed(&mut self, fs: &Fs) -> Vec<Piece> {
+    fn take_changed(&mut self, opened: Opened<'_>) -> Vec<Piece> {
         let has_changed = |(piece, since): &mut (Piece, Instant)| {
-            let (watches, known) =
-                self.watches.entry(piece.lane).or_insert_with(|| (fs.watches_of(&piece.snapshot), None));
+            let (watches, known) = self
+                .watches
+                .entry(piece.lane)
+                .or_insert_with(|| (opened.watch_partition(&piece.snapshot), None));
             if piece.progress == Progress::Unanswered {
                 return since.elapsed() >= RETRY_INTERVAL;
             }
-            let changes = watches.changes();
+            let changes = Watched::changes_of(watches);
             known.replace(changes) != Some(changes)
         };
         let changed: Vec<_> =

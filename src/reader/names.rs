@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use crate::catalog::Tree;
 use crate::format::key_hash::KeyHash;
-use crate::fs::gaps;
-use crate::fs::mounted::Fs;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::log::pattern::{Pattern, warning_of_copies};
+use crate::opened::hints;
+use crate::opened::source::Opened;
+use crate::opened::topic_gaps;
 use crate::reader::error::Error;
 use crate::units::PartitionId;
 
@@ -31,8 +32,8 @@ pub(crate) struct Selected {
 
 impl Names {
     /// Fails for a name that selects nothing.
-    pub(crate) fn new(fs: &Fs, names: &[String]) -> Result<Self, Error> {
-        let (tree, all) = (fs.source.tree(), ["*".to_owned()]);
+    pub(crate) fn new(opened: Opened<'_>, names: &[String]) -> Result<Self, Error> {
+        let (tree, all) = (opened.source.tree(), ["*".to_owned()]);
         let parsed = Pattern::parse_all(if names.is_empty() { &all } else { names });
         let parsed =
             parsed.map_err(|error| Error::argument(format!("{error}; --from and --to choose records")))?;
@@ -46,9 +47,9 @@ impl Names {
         };
         match selection.names.iter().find(|name| !selects_any(name)) {
             // The partitions may be those that can't be listed.
-            Some(Pattern { text, .. }) if !names.is_empty() && unlisted.is_empty() => {
-                Err(Error::argument(fs.absence(text, "the source has no such topic or partition")))
-            }
+            Some(Pattern { text, .. }) if !names.is_empty() && unlisted.is_empty() => Err(Error::argument(
+                hints::absence(opened, text, "the source has no such topic or partition"),
+            )),
             Some(_) if unlisted.is_empty() => {
                 Err(Error::argument("the source has no topic to search, or none that this user may see"))
             }
@@ -57,10 +58,10 @@ impl Names {
     }
 
     /// Returns the selected partitions that no earlier call has returned, in the order of their names.
-    pub(crate) fn take_new(&mut self, fs: &Fs) -> Vec<Selected> {
+    pub(crate) fn take_new(&mut self, opened: Opened<'_>) -> Vec<Selected> {
         let is_first_look = std::mem::take(&mut self.is_first_look);
         if !is_first_look {
-            let old = std::mem::replace(&mut self.tree, fs.source.tree());
+            let old = std::mem::replace(&mut self.tree, opened.source.tree());
             if Arc::ptr_eq(&old, &self.tree) {
                 return Vec::new();
             }
@@ -92,18 +93,24 @@ impl Names {
     }
 
     /// Returns the gaps that lie in none of the selected partitions.
-    pub(crate) fn gaps(&self, fs: &Fs) -> Vec<Gap> {
-        let call = fs.call();
+    pub(crate) fn gaps(&self, opened: Opened<'_>) -> Vec<Gap> {
+        let tree = opened.source.tree();
         let is_whole = |topic: &&String| {
             self.names.iter().any(|name| name.label().is_none() && name.selects_topic(topic))
         };
-        let of_topics =
-            self.tree.topics.keys().filter(is_whole).flat_map(|topic| gaps::of_topic(&call, topic));
+        let of_topics = self
+            .tree
+            .topics
+            .keys()
+            .filter(is_whole)
+            .flat_map(|topic| topic_gaps::of_topic(opened, &tree, topic));
         let single = self.names.iter().filter_map(|name| name.text.split_once('/'));
         self.unlisted()
             .into_iter()
             .chain(of_topics)
-            .chain(single.flat_map(|(topic, label)| gaps::beside_partition(&call, topic, label)))
+            .chain(
+                single.flat_map(|(topic, label)| topic_gaps::beside_partition(opened, &tree, topic, label)),
+            )
             .chain(self.names.iter().filter_map(|name| self.copies(name)))
             .collect()
     }

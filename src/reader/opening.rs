@@ -1,53 +1,56 @@
 //! Opens a SOURCE, with the user's cache directory as the default.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
 
 use crate::catalog::Catalog;
 use crate::config::{Config, directories};
-use crate::fs::mounted::Fs;
-use crate::fs::options::{Cache, Options};
 use crate::log::LogError;
 use crate::log::archive::Access;
+use crate::opened::options::{Cache, Options};
+use crate::opened::source::OpenedSource;
 
-pub(crate) fn open(source: &str, config: &Config) -> Result<Arc<Fs>, LogError> {
-    let mut config = config.clone();
-    let catalog = open_catalog(source, &mut config.options)?;
-    let text = config.to_yaml();
-    config.options.cache_dir = cache_dir(&config.options);
-    catalog.unpack_in(config.options.unpack_room());
-    Ok(Arc::new(Fs::of(catalog, config.options, text)))
+pub(crate) fn open(source: &str, config: &Config) -> Result<OpenedSource, LogError> {
+    let mut options = config.options.clone();
+    let catalog = open_catalog(source, &mut options)?;
+    Ok(cached(catalog, options))
+}
+
+/// Like [`open`], for a source that is open.
+pub(crate) fn cached(catalog: Catalog, mut options: Options) -> OpenedSource {
+    options.cache_dir = cache_dir(&options);
+    catalog.unpack_in(options.unpack_room());
+    OpenedSource::new(catalog, options)
 }
 
 /// Opens a SOURCE for one scan. The cache may have records that are compacted since, or old answers of a registry, so it is not used.
-pub(crate) fn open_uncached(source: &str, config: &Config) -> Result<Arc<Fs>, LogError> {
+pub(crate) fn open_uncached(source: &str, config: &Config) -> Result<OpenedSource, LogError> {
     let mut options = config.options.clone();
     let catalog = open_catalog(source, &mut options)?;
     Ok(uncached(catalog, options))
 }
 
 /// Like [`open_uncached`], for a source that is open.
-pub(crate) fn uncached(catalog: Catalog, mut options: Options) -> Arc<Fs> {
+pub(crate) fn uncached(catalog: Catalog, mut options: Options) -> OpenedSource {
     catalog.unpack_in(archive_access(&options).room);
     catalog.begin_scan();
     catalog.on_demand().inspect(|source| source.bypass_cache());
     options.cache_dir = None;
-    Arc::new(Fs::of(catalog, options, String::new()))
+    OpenedSource::new(catalog, options)
 }
 
 /// Opens the files of a split, with the catalog that `open` makes. Nothing is kept on a disk, or looked for in the cache.
 pub(crate) fn open_excerpt(
     config: &Config,
     open: impl FnOnce(&Options, &Access) -> Result<Catalog, LogError>,
-) -> Result<Arc<Fs>, LogError> {
+) -> Result<OpenedSource, LogError> {
     let options = Options { cache: Cache::Off, cache_dir: None, ..config.options.clone() };
     options.check_schemas()?;
     let catalog = open(&options, &options.archive_access())?;
     catalog.unpack_in(options.unpack_room());
-    Ok(Arc::new(Fs::of(catalog, options, String::new())))
+    Ok(OpenedSource::new(catalog, options))
 }
 
 /// Opens a SOURCE for a command that needs no file system.

@@ -5,12 +5,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::catalog::Tree;
-use crate::fs::mounted::Fs;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::Ranges;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
+use crate::opened::source::Opened;
+use crate::opened::topic_gaps::{self, AskedRange};
 use crate::reader::bounds::Bound;
 use crate::reader::overtaking::Overtaking;
 use crate::reader::piece::{NO_END, Piece};
@@ -62,18 +63,18 @@ pub(crate) fn use_key_index<'a>(plans: impl Iterator<Item = &'a mut Plan>, key: 
 }
 
 /// Plans all partitions in a few round trips. A partition that can't be read has a gap in the place of its plan.
-pub(crate) fn plan(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
-    plan_after(fs, wanted, |_| Ok(()))
+pub(crate) fn plan(opened: Opened<'_>, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
+    plan_after(opened, wanted, |_| Ok(()))
 }
 
 /// Like [`plan`], but waits for the current ends of a live cluster. Otherwise those of an earlier plan may be used.
-pub(crate) fn plan_anew(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
+pub(crate) fn plan_anew(opened: Opened<'_>, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
     wanted.iter().for_each(|one| one.view.partition.forget_end());
-    plan_after(fs, wanted, |partition| partition.confirm_end(None))
+    plan_after(opened, wanted, |partition| partition.confirm_end(None))
 }
 
 fn plan_after(
-    fs: &Fs,
+    opened: Opened<'_>,
     wanted: &[Wanted],
     wait: fn(&Partition) -> Result<(), LogError>,
 ) -> Vec<Result<Plan, Gap>> {
@@ -90,13 +91,13 @@ fn plan_after(
         }
     }
     by_detail.into_iter().for_each(|(detail, partitions)| look_at_all(partitions, detail));
-    let tree = fs.source.tree();
+    let tree = opened.source.tree();
     let plan_one = |one: &Wanted| {
         let failed =
             |error: LogError| Gap::at(one.view.partition.origin.path(), Cause::Unreadable, error.to_string());
         wait(&one.view.partition).map_err(failed)?;
         let mut plan = one.plan(&tree).map_err(failed)?;
-        if let Some(run) = fs.source.backup()
+        if let Some(run) = opened.source.backup()
             && one.begins_before_log(&plan).map_err(failed)?
             && run.lacks_older_records(&one.view.partition.name)
         {
@@ -109,8 +110,8 @@ fn plan_after(
     let has_time =
         |one: &Wanted| one.from.into_iter().chain(one.to).any(|bound| matches!(bound, Bound::Time(_)));
     let may_wait =
-        fs.source.read_cost().is_far() && !fs.source.has_far_files() && wanted.iter().any(has_time);
-    let crew = if may_wait { Crew::FOR_REQUESTS } else { super::rounds::crew(fs, wanted.len()) };
+        opened.source.read_cost().is_far() && !opened.source.has_far_files() && wanted.iter().any(has_time);
+    let crew = if may_wait { Crew::FOR_REQUESTS } else { super::rounds::crew(opened, wanted.len()) };
     let Ok(()) = crew.each(wanted, plan_one, |plan| {
         plans.push(plan);
         Ok::<(), Infallible>(())
@@ -149,24 +150,24 @@ impl Wanted {
         }
         let start = snapshot.start()?;
         let offsets = start.max(from)..snapshot.end()?.min(limit);
-        let is_from_time = matches!(self.from, Some(Bound::Time(_)));
-        let wanted = if is_from_time && from <= start { Offset(0) } else { from }..limit;
-        let mut gaps = snapshot.gaps_before(&wanted)?;
-        gaps.extend(
-            tree.replica_gaps(&snapshot.partition).iter().filter(|gap| gap.touches(&wanted)).cloned(),
-        );
-        gaps.extend(tree.outdated_choice(&snapshot.partition));
+        let mut asked = AskedRange {
+            offsets: from..limit,
+            since: None,
+            is_fixed: false,
+            passes_open_transactions: self.passes_open_transactions,
+        };
+        if let Some(Bound::Time(time)) = self.from {
+            // Before the log, another copy may have records of that time.
+            if from > start { asked.since = Some(time) } else { asked.offsets.start = Offset(0) }
+        }
+        let mut gaps = topic_gaps::known_before(tree, &snapshot, &asked)?;
         gaps.extend(self.doubt_about_bounds(&snapshot)?);
         gaps.extend(self.doubt_about_offsets(&snapshot)?);
-        gaps.extend(snapshot.passed_cut(limit)?.filter(|_| !self.passes_open_transactions));
-        if let Some(Bound::Time(time)) = self.from.filter(|_| from > start) {
-            gaps.extend(snapshot.gaps_skipped_by_time(time, from)?);
-        }
         if let Some(Bound::Time(time)) = self.to {
             gaps.extend(snapshot.unsearched_uploads(time)?);
         }
-        if offsets.is_empty() && !wanted.is_empty() {
-            gaps.extend(snapshot.gaps_after(&wanted)?);
+        if offsets.is_empty() && !asked.offsets.is_empty() {
+            gaps.extend(snapshot.gaps_after(&asked.offsets)?);
         }
         let is_open_ended = self.to.is_none() && limit == NO_END && !self.passes_open_transactions;
         let overtaking = is_open_ended.then(|| Overtaking::watch(&snapshot.partition));

@@ -5,8 +5,8 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::fs::mounted::Fs;
 use crate::log::partition::announce;
+use crate::opened::source::Opened;
 use crate::reader::piece::{Piece, Turn};
 use crate::reader::work::{Order, Work};
 use crate::threads::side_by_side::Crew;
@@ -36,13 +36,13 @@ pub(crate) trait Receiver<T>: Send {
 
 /// Reads the pieces to their ends, or until the receiver is done.
 pub(crate) fn read<W: Work, R: Receiver<W::Output>>(
-    fs: &Fs,
+    opened: Opened<'_>,
     work: &W,
     mut pieces: Vec<Piece>,
     receiver: &mut R,
 ) -> Result<(), R::Error> {
     while !pieces.is_empty() && !receiver.is_done() {
-        round(fs, work, &mut pieces, receiver)?;
+        round(opened, work, &mut pieces, receiver)?;
         pieces.retain(Piece::is_open);
     }
     Ok(())
@@ -50,7 +50,7 @@ pub(crate) fn read<W: Work, R: Receiver<W::Output>>(
 
 /// Gives the first pieces their turns. Pieces that have ended stay in the list, unless the receiver wants no more of them.
 pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
-    fs: &Fs,
+    opened: Opened<'_>,
     work: &W,
     pieces: &mut Vec<Piece>,
     receiver: &mut R,
@@ -59,7 +59,7 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
     let later = pieces.split_off(count);
     let unwanted = AtomicUsize::new(usize::MAX);
     let is_wanted = |piece: &Piece| unwanted.load(Ordering::Relaxed) != piece.lane;
-    let crew = crew(fs, count);
+    let crew = crew(opened, count);
     let threads = crew.threads.div_ceil(count.max(1));
     let whole = std::mem::take(pieces).into_iter();
     let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match work.order() {
@@ -96,13 +96,13 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
     pieces.extend(later);
     pieces.retain(|piece| receiver.wants(piece.lane));
     // Only a mount has caches to clear of the segments that were released.
-    fs.source.take_gone();
+    opened.source.take_gone();
     ended.err().flatten().map_or(Ok(()), Err)
 }
 
-pub(crate) fn crew(fs: &Fs, partitions: usize) -> Crew {
+pub(crate) fn crew(opened: Opened<'_>, partitions: usize) -> Crew {
     // Nothing fetches a bucket ahead across partitions, so the work on each begins with a wait.
-    let waiting = if fs.source.has_far_files() { partitions } else { 0 };
+    let waiting = if opened.source.has_far_files() { partitions } else { 0 };
     let threads = Crew::of_all_processors().threads.max(waiting).min(MAX_THREADS);
     Crew { threads, waiting: 3 * threads }
 }

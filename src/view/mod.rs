@@ -5,33 +5,25 @@
 //! | module | content |
 //! |---|---|
 //! | [`formats`] | one record as bytes |
-//! | `condition` | the records that `--key` and `--where` choose |
-//! | `columns` | records as an Arrow stream |
 //! | [`error`], [`scope`] | errors; which records a reader sees, and how much it may read |
-//! | [`lines`] | lines of append files as records |
 //! | [`caches`] | memory and measurements that outlive a request |
 //! | [`dump`] | Kafka's files as kafka-dump-log shows them |
 //! | [`records`] | a partition as one request sees it, and the visible records of its batches |
 //! | [`files`] | a range of records as the bytes of a file |
 //! | [`find`] | records by offset, time and key; merged partitions; following |
-//! | `search` | records that match a pattern |
 //! | [`reports`] | `info`, overviews, groups, problems and manifests |
 //! | `released` | the paths and methods that earlier releases had |
 
 pub mod caches;
-pub(crate) mod columns;
-pub(crate) mod condition;
 pub mod dump;
 pub mod error;
 pub mod files;
 pub mod find;
 pub mod formats;
-pub mod lines;
 pub mod records;
 mod released;
 pub mod reports;
 pub mod scope;
-pub(crate) mod search;
 
 #[doc(hidden)]
 pub use released::*;

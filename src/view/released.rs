@@ -32,6 +32,10 @@ pub mod format {
     pub use crate::view::formats::renderer::{Renderer, Rendering};
 }
 
+pub mod lines {
+    pub use crate::input::*;
+}
+
 pub mod partition_view {
     pub use crate::view::error::ViewError;
     pub use crate::view::formats::record_json::RecordPlace;

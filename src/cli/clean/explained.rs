@@ -5,9 +5,9 @@ use std::time::Duration;
 use indicatif::HumanBytes;
 
 use crate::cli::messages::counted;
-use crate::fs::appending::due::{Due, KAFKAS_DEFAULT};
-use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::log::LogError;
+use crate::opened::due::{Due, KAFKAS_DEFAULT};
+use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::units::{Offset, Timestamp};
 use crate::view::reports::configs::ConfigSource;
 use crate::write::upkeep::compaction::range::{Cleanable, Limit, Verdict};

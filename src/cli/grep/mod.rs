@@ -26,9 +26,9 @@ use parking_lot::Mutex;
 use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
 use super::{choice, job, logging, output, paths};
-use crate::fs::narrowing;
 use crate::log::pattern::Pattern;
 use crate::mount::sys::{self, SignalSet};
+use crate::opened::hints;
 use crate::reader::piece::Piece;
 use crate::threads::progress::{Step, Total};
 use report::Report;
@@ -58,7 +58,7 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     let pieces = session.add_partitions()?;
     let total = Total::ScannedOffsets(pieces.iter().map(Piece::count_wanted).fold(0, u64::saturating_add));
     let views = pieces.iter().map(|piece| &**piece.snapshot.view());
-    let _step = Step::begin("searching", total).advising(narrowing::of_search(
+    let _step = Step::begin("searching", total).advising(hints::of_search(
         &fs.options,
         &request.search.query.condition,
         views,

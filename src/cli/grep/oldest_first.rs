@@ -2,10 +2,10 @@
 
 use super::session::Session;
 use crate::jobs::bookmark::Bookmark;
+use crate::query::search::findings::Findings;
 use crate::reader::following::{self, Follower};
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::rounds::{self, Receiver};
-use crate::view::search::findings::Findings;
 
 /// Searches the partitions that a hash of `--key` names, and then the others.
 pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> anyhow::Result<()> {
@@ -14,10 +14,10 @@ pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> anyhow::Resu
         pieces.into_iter().partition(|piece| session.is_likely[piece.lane]);
     if request.args.follow {
         likely.extend(others);
-        return following::follow(fs, &request.search, likely, session);
+        return following::follow(fs.opened(), &request.search, likely, session);
     }
-    rounds::read(fs, &request.search, likely, session)?;
-    rounds::read(fs, &request.search, others, session)
+    rounds::read(fs.opened(), &request.search, likely, session)?;
+    rounds::read(fs.opened(), &request.search, others, session)
 }
 
 impl Receiver<Findings> for Session<'_> {

@@ -7,10 +7,10 @@ use std::io::{self, Write};
 
 use super::request;
 use crate::cli::args::GrepArgs;
+use crate::query::search::findings::{Entry, Findings, Output, Role, Search};
+use crate::query::search::line::{Lines, PATH_COLOUR};
 use crate::units::Offset;
 use crate::units::printable::Printable;
-use crate::view::search::findings::{Entry, Findings, Output, Role, Search};
-use crate::view::search::line::{Lines, PATH_COLOUR};
 
 /// The state of the output. Partitions are known by their index, which is called a lane.
 pub(super) struct Printer {

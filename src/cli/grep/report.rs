@@ -16,12 +16,12 @@ use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Deletions, Gap};
 use crate::log::partition::Partition;
 use crate::log::pattern::Pattern;
+use crate::query::condition::Condition;
+use crate::query::search::query::Query;
 use crate::threads::progress;
 use crate::units::Offset;
 use crate::units::printable::Printable;
-use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
-use crate::view::search::query::Query;
 
 /// How long a signal waits for the report.
 pub(super) const LOCK_TIME: Duration = Duration::from_millis(500);

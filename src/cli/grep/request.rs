@@ -12,12 +12,12 @@ use crate::cli::messages::has_colours;
 use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::jobs::bookmark::Purpose;
+use crate::query::search::findings::{Output, Search};
+use crate::query::search::line::Lines;
+use crate::query::search::pattern::{Pattern, Syntax};
+use crate::query::search::query::Query;
 use crate::reader::bounds::Bounds;
 use crate::view::formats::format::Formats;
-use crate::view::search::findings::{Output, Search};
-use crate::view::search::line::Lines;
-use crate::view::search::pattern::{Pattern, Syntax};
-use crate::view::search::query::Query;
 
 const USAGE: &str =
     "grep needs a pattern and a source, as in `topicfs grep order-4711 kafka://localhost:9092`";

@@ -13,6 +13,8 @@ use crate::fs::mounted::Fs;
 use crate::jobs::bookmark::{Bookmark, Step};
 use crate::log::LogError;
 use crate::log::gap::Gap;
+use crate::opened::key_partitions;
+use crate::query::search::findings::{Findings, Output, Search};
 use crate::reader::bounds::Bounds;
 use crate::reader::names::Names;
 use crate::reader::piece::{Piece, Turn};
@@ -20,7 +22,6 @@ use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::work::{InBatch, Order, Work};
 use crate::view::formats::format::Format;
 use crate::view::records::visible::BatchDamage;
-use crate::view::search::findings::{Findings, Output, Search};
 
 /// A turn ends when its findings take this much memory.
 const FINDINGS_BYTES: usize = 1 << 20;
@@ -72,11 +73,11 @@ impl<'a> Session<'a> {
         request: &'a Request<'a>,
         report: &'a Mutex<Report>,
     ) -> anyhow::Result<Self> {
-        let names = Names::new(fs, &request.names)?;
-        names.gaps(fs).iter().for_each(|gap| report.lock().add_gap(None, gap));
+        let names = Names::new(fs.opened(), &request.names)?;
+        names.gaps(fs.opened()).iter().for_each(|gap| report.lock().add_gap(None, gap));
         let printer = Printer::new(request.args, &request.search);
         let print = &request.args.print;
-        let bounds = request.bounds.clone().with_groups(fs)?;
+        let bounds = request.bounds.clone().with_groups(fs.opened())?;
         let out = Look::of(print).coloured_output(&fs.options, request::lines(request.args));
         let bookmark = print.open_bookmark(fs, &request.search.query.condition, request.purpose())?;
         Ok(Self {
@@ -120,7 +121,7 @@ impl<'a> Session<'a> {
 
     fn plan(&mut self, wanted: Vec<Wanted>) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
         let Some(bookmark) = self.bookmark.as_mut().filter(|_| !wanted.is_empty()) else {
-            let mut plans = plan::plan(self.fs, &wanted);
+            let mut plans = plan::plan(self.fs.opened(), &wanted);
             // The neighbours of a hit have other keys.
             let Search { query, context, .. } = &self.request.search;
             if let Some(key) = query.condition.key().filter(|_| *context == [0, 0]) {
@@ -128,8 +129,8 @@ impl<'a> Session<'a> {
             }
             return Ok(plans);
         };
-        let plans = bookmark.plan(self.fs, wanted)?;
-        bookmark.begin(self.fs, &plans)?;
+        let plans = bookmark.plan(self.fs.opened(), wanted)?;
+        bookmark.begin(self.fs.opened(), &plans)?;
         bookmark.take_vanished().inspect(|gap| self.report.lock().add_gap(None, gap));
         Ok(plans)
     }
@@ -137,11 +138,12 @@ impl<'a> Session<'a> {
     fn add_lanes(&mut self) -> anyhow::Result<Vec<Wanted>> {
         // A partition that comes later has only new records.
         let is_later = self.printer.lanes() > 0;
-        let selected = self.names.take_new(self.fs);
-        let views = self.fs.views_of_all(selected.iter().map(|one| &*one.partition))?;
+        let selected = self.names.take_new(self.fs.opened());
+        let views = self.fs.opened().views_of_all(selected.iter().map(|one| &*one.partition))?;
         // A bookmark needs all its partitions.
         let key = self.request.search.query.condition.key().filter(|_| !is_later && self.bookmark.is_none());
-        let ruled_out = key.map(|key| self.fs.partitions_without(key, views.iter())).unwrap_or_default();
+        let ruled_out =
+            key.map(|key| key_partitions::ruled_out(self.fs.opened(), key, views.iter())).unwrap_or_default();
         let mut wanted = Vec::new();
         for (one, view) in
             selected.iter().zip(views).filter(|(one, _)| !ruled_out.contains(&one.partition.name))

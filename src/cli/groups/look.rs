@@ -8,10 +8,12 @@ use crate::catalog::coordinators::vacancies::may_be_new_cluster;
 use crate::cli::args::GroupsArgs;
 use crate::cli::named::Named;
 use crate::fs::coordinators::GroupsNow;
-use crate::fs::coordinators::answers::{Depth, why_unknown};
+use crate::fs::coordinators::answers::Depth;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{CoordinatorNode, Node};
+use crate::opened::groups::why_unknown;
+use crate::opened::hints;
 use crate::view::reports::coordinators::gaps;
 use crate::view::reports::coordinators::lag::GroupLag;
 
@@ -43,7 +45,7 @@ fn keep_topics(fs: &Fs, args: &GroupsArgs, groups: &mut Vec<GroupLag>) -> anyhow
         let is_read = groups.iter().flat_map(GroupLag::with_pending).any(|one| named.has(&one.name()));
         ensure!(
             is_read || !named.partitions(&fs.source).is_empty(),
-            fs.absence(text, "no such topic or partition")
+            hints::absence(fs.opened(), text, "no such topic or partition")
         );
     }
     let named = Named::new(&args.reset.topics)?;

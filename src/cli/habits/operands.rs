@@ -6,8 +6,8 @@ use super::Line;
 use super::kinds::{self, is_place};
 use super::lookup::{CHANGING, REPAIRS};
 use super::table::LOOKING_VERBS;
-use crate::fs::names::suggest::respelled;
 use crate::inspect::verify::is_single_file;
+use crate::opened::hints::respelled;
 
 /// Stands for the source if the user has named none.
 const ANY_CLUSTER: &str = "kafka://HOST:PORT";

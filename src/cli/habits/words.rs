@@ -54,5 +54,5 @@ pub(super) fn are_akin(one: &str, other: &str) -> bool {
 
 /// Returns the name of which `word` may be a misspelling. People get the first letter right: `send` doesn't mean `head`.
 pub(super) fn misspelled<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    crate::fs::names::suggest::near(word, names.filter(|name| name.get(..1) == word.get(..1)))
+    crate::opened::hints::near(word, names.filter(|name| name.get(..1) == word.get(..1)))
 }

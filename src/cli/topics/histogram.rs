@@ -48,7 +48,7 @@ pub(super) fn of(fs: &Fs, topic: &TopicFacts) -> anyhow::Result<Vec<Bar>> {
         topic.by_partition.iter().all(|one| one.unreadable.is_none()),
         "a partition can't be read"
     );
-    let snapshots: Vec<_> = fs.views_of(&topic.topic)?.into_iter().map(Snapshot::new).collect();
+    let snapshots: Vec<_> = fs.opened().views_of(&topic.topic)?.into_iter().map(Snapshot::new).collect();
     let ask = |time| look_at_all(snapshots.iter().map(|one| &*one.partition), Detail::Time(time));
     ask(Timestamp(0));
     let firsts = snapshots.iter().map(|one| one.next_time(Timestamp(0))).collect::<Result<Vec<_>, _>>()?;

@@ -21,11 +21,11 @@ use super::messages::{counted, result_bytes};
 use super::paths::open_for;
 use super::report::print_json;
 use super::status::{self, FOUND_WRONG, Reading};
-use crate::fs::gaps;
 use crate::fs::mounted::Fs;
-use crate::fs::names::suggest::near;
 use crate::log::gap::Cause;
 use crate::log::pattern::Pattern;
+use crate::opened::hints::near;
+use crate::opened::topic_gaps;
 use facts::{PartitionFacts, TopicFacts};
 use histogram::Bar;
 
@@ -94,7 +94,9 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
 fn report_gaps(fs: &Fs, topics: &[TopicFacts]) -> u8 {
     let tree = fs.source.tree();
     let of_source = ("", [tree.archive_gaps(), &tree.listing_gaps(&|_| true)].concat());
-    let of_topics = topics.iter().map(|topic| (&*topic.topic, gaps::of_overview(&fs.call(), &topic.topic)));
+    let of_topics = topics
+        .iter()
+        .map(|topic| (&*topic.topic, topic_gaps::of_overview(fs.opened(), &fs.source.tree(), &topic.topic)));
     let mut named = HashSet::new();
     let mut all = Vec::new();
     for (topic, gaps) in std::iter::once(of_source).chain(of_topics) {

@@ -8,8 +8,8 @@ use super::{AnyValue, Entry, Mapping, OPTION_NAME, OrEmpty, Seed, next_name};
 use crate::config::keys::{Key, TOPIC_KEYS};
 use crate::config::suggestion;
 use crate::config::value::Value;
-use crate::fs::options::Options;
-use crate::fs::options::topic_options::{TopicChoices, TopicPattern, TopicRule};
+use crate::opened::options::Options;
+use crate::opened::options::topic_options::{TopicChoices, TopicPattern, TopicRule};
 use crate::view::formats::format::Formats;
 
 /// Formats the section for [`super::write`]. `None` if there are no rules.

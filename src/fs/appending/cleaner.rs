@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
 use crate::fs::metrics::requests::Requests;
-use crate::fs::options::Options;
-use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::metadata::Cluster;
+use crate::opened::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
+use crate::opened::options::Options;
+use crate::opened::options::topic_configs::TopicConfigs;
 use crate::threads::counter::Counter;
 use crate::threads::sys;
 use crate::units::TopicPartition;

@@ -24,7 +24,7 @@ use crate::fs::error::FsError;
 use crate::fs::metrics::topics::{TopicCounts, Topics};
 use crate::fs::names::node::Node;
 use crate::fs::open_files::handles::{Content, Handle};
-use crate::view::lines::writer::WriteError;
+use crate::input::writer::WriteError;
 use crate::write::append::appender::AppendError;
 use crate::write::append::now;
 

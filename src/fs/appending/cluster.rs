@@ -7,27 +7,17 @@ use crate::client::ClientError;
 use crate::fs::appending::refusals::Refusals;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::metadata;
 use crate::fs::names::node::{Node, PartitionKey};
-use crate::fs::options::topic_configs::TopicConfigs;
+use crate::input::writer::WriteError;
 use crate::log::partition::Partition;
-use crate::view::lines::writer::WriteError;
+use crate::opened::writers::chosen_config;
 use crate::write::append::appender::AppendError;
-use crate::write::append::producer::{ChosenConfig, PartitionProducer};
+use crate::write::append::producer::PartitionProducer;
 use crate::write::append::remote::RemoteCluster;
 use crate::write::append::topics;
 
 /// Kafka's code for a topic that exists.
 const TOPIC_ALREADY_EXISTS: i16 = 36;
-
-/// Returns the configs that the user has set for a topic, and that concern a producer.
-pub fn chosen_config(configs: &TopicConfigs) -> ChosenConfig {
-    let chosen = configs.log_config();
-    ChosenConfig {
-        compression: configs.is_chosen("compression.type").then_some(chosen.compression),
-        max_message_bytes: configs.is_chosen("max.message.bytes").then_some(chosen.max_message_bytes),
-    }
-}
 
 /// Opens a partition for appending, if that wasn't done before.
 pub(super) fn producer(
@@ -37,7 +27,7 @@ pub(super) fn producer(
     partition: &Partition,
 ) -> Result<Arc<PartitionProducer>, FsError> {
     let path = partition.origin.path();
-    let chosen = chosen_config(&metadata::configs_of(call, &key.topic));
+    let chosen = chosen_config(&call.configs_of(&key.topic));
     Ok(cluster.producer(&partition.name, path, chosen).map_err(WriteError::from)?)
 }
 

@@ -10,8 +10,8 @@ use crate::fs::appending::refusals::{Destination, Fingerprint};
 use crate::fs::error::FsError;
 use crate::fs::names::grammar::append_name;
 use crate::fs::names::node::PartitionKey;
-use crate::view::lines::LineFormat;
-use crate::view::lines::writer::{LineWriter, Written};
+use crate::input::LineFormat;
+use crate::input::writer::{LineWriter, Written};
 use crate::write::append::backlog::Backlog;
 
 /// How long after a close a sync waits for the file's last record. After that time the file counts as open through

@@ -3,7 +3,7 @@
 //!
 //! | file | |
 //! |---|---|
-//! | `append`, `append.jsonl`, `append.tsv`, `append.csv`, `append.nul`, `append.blob`, in a partition or a topic | see [`crate::view::lines`]; size 0, nothing to read, and nothing to truncate: `>` appends as `>>` does |
+//! | `append`, `append.jsonl`, `append.tsv`, `append.csv`, `append.nul`, `append.blob`, in a partition or a topic | see [`crate::input`]; size 0, nothing to read, and nothing to truncate: `>` appends as `>>` does |
 //!
 //! A handle keeps an unfinished line until the program writes the rest. `Fs::fsync` and the last close append it as
 //! it is, unless it is `torn`.
@@ -19,7 +19,6 @@
 pub(crate) mod cleaner;
 mod closing;
 mod cluster;
-pub mod due;
 pub(super) mod file;
 mod operations;
 mod processes;
@@ -29,7 +28,11 @@ mod torn;
 pub(crate) mod whole_topic;
 mod write_behind;
 
-pub use cluster::chosen_config;
+#[doc(hidden)]
+pub use crate::opened::{
+    due,
+    writers::{chosen_config, replicas_warning},
+};
 #[doc(hidden)]
 pub use file::AppendFile;
 
@@ -49,15 +52,13 @@ use crate::fs::appending::refusals::{Audience, Destination, Refusals};
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::metadata;
 use crate::fs::names::node::PartitionKey;
 use crate::fs::open_files::handles::{Content, Handle};
-use crate::fs::options::Options;
-use crate::fs::remarks::Remarks;
+use crate::input::writer::{LineWriter, WriteError};
 use crate::log::metadata::Cluster;
-use crate::units::TopicPartition;
+use crate::opened::options::Options;
+use crate::opened::remarks::Remarks;
 use crate::view::find::newest::newest_keys;
-use crate::view::lines::writer::{LineWriter, WriteError};
 use crate::write::append::appender::{AppendError, Appender};
 use crate::write::append::backlog::Backlog;
 use crate::write::append::now;
@@ -230,7 +231,7 @@ impl Writing {
             self.refusals.add(&file.destination.path(call), &error.to_string());
         })?;
         self.written.lock().push((file.clone(), sink.path().to_owned()));
-        let options = line_options(call.options, topic, &metadata::configs_of(call, topic));
+        let options = line_options(call.options, topic, &call.configs_of(topic));
         Ok(LineWriter::new(file.format, sink).with_options(options).with_encoder(encoder(call, topic)))
     }
 
@@ -255,7 +256,7 @@ impl Writing {
         if !call.is_topic_appendable(topic) {
             return Err(FsError::ReadOnly);
         }
-        let (config, views) = (metadata::configs_of(call, topic).log_config(), call.views_of(topic)?);
+        let (config, views) = (call.configs_of(topic).log_config(), call.views_of(topic)?);
         let first = &views.first().ok_or(FsError::NotFound)?.partition;
         let (mut log, metadata) = match &self.cluster {
             Some(cluster) => {
@@ -310,7 +311,7 @@ impl Writing {
         }
         let directory = partition.origin.directory().ok_or(FsError::ReadOnly)?;
         let owned = self.directory_of(directory).ok_or(FsError::ReadOnly)?;
-        let config = metadata::configs_of(call, &key.topic).log_config();
+        let config = call.configs_of(&key.topic).log_config();
         if self.opened_appender(call, key)?.is_none()
             && let Some(warning) = replicas_warning(call.cluster, &partition.name)
         {
@@ -344,17 +345,6 @@ fn flush_and_checkpoint(directories: &[Arc<OwnedDirectory>], last: &mut Instant)
             tracing::warn!(directory = %directory.path().display(), %error, "can't write the checkpoint files");
         }
     }
-}
-
-/// Returns a warning for appending to one of several replicas; `None` if the cluster's metadata knows no other replica.
-pub fn replicas_warning(cluster: &Cluster, name: &TopicPartition) -> Option<String> {
-    let TopicPartition { topic, partition } = name;
-    let count = cluster.now().replicas(topic, *partition).filter(|count| *count > 1)?;
-    Some(format!(
-        "{topic}/{partition} has {count} replicas, and the others don't have what is appended here. If one of them \
-         becomes leader before it has fetched the new records, they are truncated. Start this broker first, and make it \
-         the leader"
-    ))
 }
 
 fn encoder(call: &Call<'_>, topic: &str) -> Encoder {

@@ -13,7 +13,7 @@ use crate::fs::names::grammar::append_format;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::waiting::IsWanted;
-use crate::view::lines::LineFormat;
+use crate::input::LineFormat;
 use crate::write::append::appender::AppendError;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::remote::RemoteCluster;

@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 
 use crate::fs::call::Call;
 use crate::fs::names::node::PartitionKey;
+use crate::input::LineFormat;
+use crate::input::writer::{LineWriter, WriteError};
 use crate::log::problem::{Kind, Problem};
-use crate::view::lines::LineFormat;
-use crate::view::lines::writer::{LineWriter, WriteError};
 
 /// How many refusals `.topicfs/problems` shows.
 const KEPT_REFUSALS: usize = 100;

@@ -5,27 +5,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::catalog::Tree;
-use crate::format::names;
-use crate::format::properties::MetaProperties;
 use crate::fs::appending::{Writing, cluster};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
 use crate::log::partition::Partition;
-use crate::storage::files;
 use crate::units::TopicPartition;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::topics;
 
-/// The largest `meta.properties` that is read, in bytes.
-const MAX_PROPERTIES_BYTES: u64 = 64 * 1024;
-
-/// Returns the id of the cluster that a data directory belongs to, from its `meta.properties`.
-pub fn cluster_of(directory: &OwnedDirectory) -> Option<String> {
-    let bytes =
-        files::read_small(&directory.path().join(names::META_PROPERTIES), MAX_PROPERTIES_BYTES).ok()?;
-    MetaProperties::parse(&bytes).ok()?.cluster_id
-}
+#[doc(hidden)]
+pub use crate::opened::writers::cluster_of;
 
 impl Writing {
     /// Creates a topic or a partition.

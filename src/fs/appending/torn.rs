@@ -13,8 +13,8 @@ use crate::fs::appending::processes::{Life, Process};
 use crate::fs::appending::refusals::Audience;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::view::lines::LineFormat;
-use crate::view::lines::writer::LineWriter;
+use crate::input::LineFormat;
+use crate::input::writer::LineWriter;
 
 impl Writing {
     /// Notes that `thread` closes a descriptor. Never waits. Returns what its process is doing.

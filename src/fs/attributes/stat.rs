@@ -12,15 +12,15 @@ use crate::fs::call::Call;
 use crate::fs::content::{overview, texts};
 use crate::fs::coordinators::answers;
 use crate::fs::error::FsError;
-use crate::fs::metadata;
 use crate::fs::mounted::Fs;
 use crate::fs::names::by_time::no_later;
 use crate::fs::names::node::{AllItem, AllKind, ControlFile, Item, Node, Number, PartitionKey};
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::{offsets, source_files};
 use crate::fs::open_files::handles::Content;
-use crate::fs::options::Passthrough;
 use crate::fs::schemas;
+use crate::opened::metadata;
+use crate::opened::options::Passthrough;
 use crate::storage::files::{self, SourceFile};
 use crate::units::Offset;
 use crate::view::scope::{CHEAP_BYTES, Effort};
@@ -108,7 +108,7 @@ fn attributes_once(
         // These texts differ at each read.
         Node::ControlFile(ControlFile::Manifest(_) | ControlFile::Metrics) => attributes.is_sized = false,
         Node::Of(_, Item::Info { .. }) | Node::ControlFile(ControlFile::Problems)
-            if matches!(effort, Effort::Bytes(_)) && !metadata::is_near(call) =>
+            if matches!(effort, Effort::Bytes(_)) && !metadata::is_near(call.opened) =>
         {
             attributes.is_sized = false;
         }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::catalog::Tree;
+use crate::fs::metrics;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::ControlFile;
-use crate::fs::options::Access;
-use crate::fs::{metadata, metrics};
 use crate::inspect::verify;
 use crate::log::problem::{Kind, Problem};
+use crate::opened::metadata;
+use crate::opened::options::Access;
 use crate::threads::side_threads::SideThread;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::reports::problems;
@@ -127,7 +128,8 @@ impl Checks<'_> {
 /// Reports unreadable parts of the cluster's metadata, and invalid config values.
 fn cluster_problems(fs: &Fs) -> Vec<Problem> {
     let source = Path::new(&fs.source.spec);
-    let Some(mut problems) = metadata::ask(&fs.call(), TIMEOUT, |cluster| cluster.now().problems.clone())
+    let Some(mut problems) =
+        metadata::ask(fs.call().opened, TIMEOUT, |cluster| cluster.now().problems.clone())
     else {
         let cause = "the cluster's metadata does not answer: not checked".to_owned();
         return vec![Problem::of_file(source, Kind::Unreadable, cause)];

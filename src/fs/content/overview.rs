@@ -8,10 +8,10 @@ use crate::catalog::Tree;
 use crate::fs::attributes::rights::{Origin, Rights, disclosure};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::metadata::{self, CHEAP_PARTITIONS, STAT_TIMEOUT, TIMEOUT};
 use crate::fs::names::node::Node;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
+use crate::opened::metadata::{self, CHEAP_PARTITIONS, STAT_TIMEOUT, TIMEOUT};
 use crate::threads::side_threads::SideThread;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::reports::configs::TopicDetails;
@@ -129,7 +129,7 @@ pub(crate) fn text_within(
         Node::TopicInfo(topic, _) => tree.topics.get(&**topic).map_or(0, Vec::len),
         _ => tree.topics.values().map(Vec::len).sum(),
     };
-    let is_near = !matches!(node, Node::TopicInfo(..)) || metadata::is_near(call);
+    let is_near = !matches!(node, Node::TopicInfo(..)) || metadata::is_near(call.opened);
     // Over the network, `ls -l` would wait for the slowest partition.
     if count > CHEAP_PARTITIONS || !is_near || call.source.read_cost().is_far() {
         return Ok(None);

@@ -1,20 +1,16 @@
 //! Makes the content of the files about groups.
 
-use std::io;
 use std::sync::Arc;
 
-use crate::catalog::coordinators::groups::Group;
+use crate::catalog::coordinators::CoordinatorEntries;
 use crate::catalog::coordinators::spread::Spread;
-use crate::catalog::coordinators::{CoordinatorEntries, OFFSETS_TOPIC};
-use crate::client::ErrorKind;
 use crate::fs::call::Call;
-use crate::fs::coordinators::look_ups::{LookUps, cluster_now, partition_count};
+use crate::fs::coordinators::look_ups::LookUps;
 use crate::fs::coordinators::{positions, transactions};
 use crate::fs::error::FsError;
-use crate::fs::gaps;
-use crate::fs::metadata::CHEAP_PARTITIONS;
-use crate::fs::names::key_names::{self, NamedKey};
 use crate::fs::names::node::{CoordinatorNode, GroupFile};
+use crate::opened::metadata::CHEAP_PARTITIONS;
+use crate::opened::{groups, metadata};
 use crate::units::TopicPartition;
 use crate::view::reports::coordinators::files;
 use crate::view::reports::coordinators::lag::{GroupContext, GroupLag};
@@ -75,7 +71,7 @@ pub(crate) fn file(call: &Call<'_>, node: &CoordinatorNode) -> Result<Vec<u8>, F
                 Depth::Commits
             };
             let GroupsNow { groups: found, spread } = groups_now(call, GroupFilter::One(name), depth)?;
-            let group = &only_group(CoordinatorEntries { found, spread }, name)?;
+            let group = &groups::only_one(CoordinatorEntries { found, spread }, name)?;
             match file {
                 GroupFile::Offsets => files::offsets_tsv(group),
                 GroupFile::Members => files::members_tsv(group),
@@ -109,27 +105,11 @@ pub(crate) fn file_size(call: &Call<'_>, node: &CoordinatorNode) -> Result<Optio
 
 /// Returns the names of all groups, sorted.
 pub(super) fn group_names(call: &Call<'_>) -> Result<Vec<Arc<[u8]>>, FsError> {
-    let mut names = known_names(call, None)?.found;
+    let mut names = groups::names(call.opened, None)?.found;
     call.coordinators.warn_of_hidden_groups();
     names.sort_unstable();
     names.dedup();
     Ok(names)
-}
-
-/// Finds the group for a name in `groups/`.
-pub(super) fn group_named(call: &Call<'_>, named: &NamedKey) -> Result<Arc<[u8]>, FsError> {
-    if let NamedKey::Whole(name) = named
-        && call.coordinators.confirms_group(name)
-    {
-        return Ok(name.as_slice().into());
-    }
-    let whole = if let NamedKey::Whole(name) = named { Some(name.as_slice()) } else { None };
-    let CoordinatorEntries { mut found, spread } = known_names(call, whole)?;
-    found.retain(|name| named.is(name));
-    match whole {
-        Some(name) => only_group(CoordinatorEntries { found, spread }, name),
-        None => found.pop().ok_or(FsError::NotFound),
-    }
 }
 
 /// Returns the offset that the group with this escaped name has committed for a partition.
@@ -138,78 +118,9 @@ pub(crate) fn committed_offset(
     escaped: &str,
     partition: &TopicPartition,
 ) -> Result<i64, FsError> {
-    let name = unescaped(call, escaped)?;
-    let group = call.coordinators.recent_group(&name, || checked_group(call, escaped))?;
+    let name = groups::unescaped(call.opened, escaped)?;
+    let group = call.coordinators.recent_group(&name, || groups::checked(call.opened, escaped))?;
     group.offset_in(partition).filter(|offset| *offset >= 0).ok_or(FsError::NotFound)
-}
-
-/// Returns the group with this escaped name, and obeys `on_damage`.
-pub(crate) fn checked_group(call: &Call<'_>, escaped: &str) -> Result<Group, FsError> {
-    let name = unescaped(call, escaped)?;
-    let known = groups_of(call, GroupFilter::One(&name))?;
-    gaps::check_state_topic(
-        call,
-        OFFSETS_TOPIC,
-        known.found.first().and_then(|group| group.partition),
-        &known.spread,
-    )?;
-    only_group(known, &name)
-}
-
-fn unescaped(call: &Call<'_>, escaped: &str) -> Result<Arc<[u8]>, FsError> {
-    match key_names::parse_whole(escaped.as_bytes()).ok_or(FsError::NotFound)? {
-        NamedKey::Whole(name) => Ok(name.into()),
-        shortened => group_named(call, &shortened),
-    }
-}
-
-/// Returns the group that was asked for, or the error that says whether it may exist.
-fn only_group<T>(
-    CoordinatorEntries { mut found, spread }: CoordinatorEntries<T>,
-    name: &[u8],
-) -> Result<T, FsError> {
-    found
-        .pop()
-        .ok_or_else(|| why_unknown(&String::from_utf8_lossy(name), &spread).unwrap_or(FsError::NotFound))
-}
-
-/// Returns the reason why a group that wasn't found may exist all the same.
-pub(crate) fn why_unknown(name: &str, spread: &Spread) -> Option<FsError> {
-    let cause = match (spread.undescribed.iter().find(|one| one.name == name), spread.missing_for(name)) {
-        (Some(refused), _) if refused.error.kind() == ErrorKind::NotAuthorized => {
-            let source = io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                "not authorized: the user needs the DESCRIBE ACL on this group",
-            );
-            return Some(FsError::Source { path: format!("group {name}"), source });
-        }
-        (Some(failed), _) => failed.error.to_string(),
-        (None, Some(partition)) => {
-            format!("it belongs to partition {partition} of {OFFSETS_TOPIC}, which can't be read here")
-        }
-        _ if spread.count.is_none() => {
-            format!("a part of {OFFSETS_TOPIC} can't be read here, and may hold this group")
-        }
-        _ => format!("corrupt data in {OFFSETS_TOPIC}-{} may hide it", spread.damaged_for(name)?),
-    };
-    Some(FsError::Unknown { reason: format!("group {name} is not known: {cause}") })
-}
-
-fn known_names(call: &Call<'_>, only: Option<&[u8]>) -> Result<CoordinatorEntries<Arc<[u8]>>, FsError> {
-    let names = call.coordinators.group_names_for(&call.source.tree(), only, &partition_count(call))?;
-    names.ok_or(FsError::NotFound)
-}
-
-/// Returns groups without the ends of their logs.
-fn groups_of(call: &Call<'_>, wanted: GroupFilter<'_>) -> Result<CoordinatorEntries<Group>, FsError> {
-    let only = if let GroupFilter::One(name) = wanted { Some(name) } else { None };
-    call.coordinators.groups(&call.source.tree(), only, &partition_count(call))?.ok_or(FsError::NotFound)
-}
-
-/// Returns all groups without the ends of their logs, and obeys `on_damage`.
-pub(crate) fn all_groups(call: &Call<'_>) -> Result<CoordinatorEntries<Group>, FsError> {
-    let groups = groups_of(call, GroupFilter::All)?;
-    gaps::check_state_topic(call, OFFSETS_TOPIC, None, &groups.spread).map(|()| groups)
 }
 
 pub(crate) fn groups_now(
@@ -217,12 +128,10 @@ pub(crate) fn groups_now(
     wanted: GroupFilter<'_>,
     depth: Depth,
 ) -> Result<GroupsNow, FsError> {
-    let CoordinatorEntries { found: mut groups, spread } = groups_of(call, wanted)?;
-    let (tree, cluster) = (call.source.tree(), cluster_now(call));
-    let only =
-        groups.first().filter(|_| matches!(wanted, GroupFilter::One(_))).and_then(|group| group.partition);
-    gaps::check_state_topic(call, OFFSETS_TOPIC, only, &spread)?;
-    if !matches!(wanted, GroupFilter::One(_)) {
+    let only = if let GroupFilter::One(name) = wanted { Some(name) } else { None };
+    let CoordinatorEntries { found: mut groups, spread } = groups::read(call.opened, only)?;
+    let (tree, cluster) = (call.source.tree(), metadata::cluster_now(call.opened));
+    if only.is_none() {
         call.coordinators.warn_of_hidden_groups();
     }
     groups.sort_by(|a, b| a.name.cmp(&b.name));

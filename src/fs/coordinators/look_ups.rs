@@ -11,13 +11,12 @@ use crate::catalog::coordinators::state_topic::copies;
 use crate::format::uuid::Uuid;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::gaps;
-use crate::fs::metadata::{self, TIMEOUT};
 use crate::log::gap::Gap;
-use crate::log::metadata::{Cluster, ClusterConfigs};
+use crate::log::metadata::ClusterConfigs;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::quick_summary::QuickSummary;
 use crate::log::source::on_demand::Detail;
+use crate::opened::topic_gaps;
 use crate::units::{Offset, PartitionId};
 use crate::view::reports::coordinators::lag::LogEnds;
 use crate::write::append::topics::topic_id;
@@ -92,7 +91,11 @@ impl<'a> LookUps<'a> {
 
     /// Obeys `on_damage` for the end offsets that were looked up.
     pub(super) fn check_gaps(&self) -> Result<(), FsError> {
-        self.gaps.take().into_iter().try_for_each(|(topic, gap)| gaps::obey(self.call, &topic, vec![gap]))
+        Ok(self
+            .gaps
+            .take()
+            .into_iter()
+            .try_for_each(|(topic, gap)| topic_gaps::obey(self.call.opened, &topic, vec![gap]))?)
     }
 
     /// Finds the name of a topic by its id, in `partition.metadata` or the cluster's metadata.
@@ -107,14 +110,4 @@ impl<'a> LookUps<'a> {
         let known = self.names.get_or_init(by_id).get(&id).cloned();
         known.or_else(|| self.cluster.as_ref()?.topic_name(id).map(str::to_owned))
     }
-}
-
-/// Returns a function that finds the number of partitions of a topic in the cluster's metadata.
-pub(super) fn partition_count(call: &Call<'_>) -> impl Fn(&str) -> Option<PartitionId> {
-    |topic| cluster_now(call)?.partitions(topic)
-}
-
-/// Returns the topics and configs of the cluster; `None` if its files don't answer in time.
-pub(super) fn cluster_now(call: &Call<'_>) -> Option<Arc<ClusterConfigs>> {
-    metadata::ask(call, TIMEOUT, Cluster::now)
 }

@@ -26,6 +26,7 @@ use crate::fs::error::FsError;
 use crate::fs::names::grammar::find_name;
 use crate::fs::names::key_names;
 use crate::fs::names::node::Node;
+use crate::opened::groups;
 
 #[doc(hidden)]
 pub use crate::fs::names::node::{CoordinatorNode, GroupFile};
@@ -80,7 +81,7 @@ pub(super) fn child(call: &Call<'_>, parent: &CoordinatorNode, name: &[u8]) -> R
     let node = match parent {
         CoordinatorNode::Groups => {
             let named = key_names::parse_whole(name).ok_or(FsError::NotFound)?;
-            CoordinatorNode::Group(answers::group_named(call, &named)?)
+            CoordinatorNode::Group(groups::named(call.opened, &named)?)
         }
         CoordinatorNode::Group(group) => {
             let file = group_files(call).find(|(file, _)| file.as_bytes() == name);

@@ -11,11 +11,11 @@ use crate::catalog::coordinators::open_transactions::OpenTransactions;
 use crate::catalog::coordinators::state_topic::copies;
 use crate::catalog::coordinators::transactional_ids::TransactionalId;
 use crate::fs::call::Call;
-use crate::fs::coordinators::look_ups::partition_count;
 use crate::fs::error::FsError;
-use crate::fs::gaps;
 use crate::log::partition::Partition;
 use crate::log::transactions::OpenTxn;
+use crate::opened::metadata::stated_partitions;
+use crate::opened::topic_gaps;
 use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 use crate::view::reports::coordinators::transactions::{self, Orphan};
 use crate::view::reports::info::OpenElsewhere;
@@ -29,7 +29,7 @@ const MAX_TIMEOUT_MS: i64 = 15 * 60 * 1000;
 
 /// Returns all transactions that the coordinators know, sorted by transactional id.
 fn known_transactions(call: &Call<'_>, tree: &Tree) -> Result<CoordinatorEntries<TransactionalId>, FsError> {
-    let known = call.coordinators.transactions(tree, &partition_count(call))?;
+    let known = call.coordinators.transactions(tree, &stated_partitions(call.opened))?;
     let mut known = known.ok_or(FsError::NotFound)?;
     known.found.sort_by(|a, b| a.id.cmp(&b.id));
     Ok(known)
@@ -80,7 +80,7 @@ pub(super) fn file(call: &Call<'_>) -> Result<Vec<u8>, FsError> {
     let all: Vec<_> = tree.topics.keys().flat_map(|topic| copies(&tree, topic).into_values()).collect();
     let OpenTransactions { found: mut open, not_searched } = call.coordinators.open_transactions(&all);
     let CoordinatorEntries { found: known, spread } = known_transactions(call, &tree)?;
-    gaps::check_state_topic(call, TRANSACTIONS_TOPIC, None, &spread)?;
+    topic_gaps::check_state_topic(call.opened, &call.tree(), TRANSACTIONS_TOPIC, None, &spread)?;
     call.coordinators.warn_of_hidden_transactions();
     let waiting: HashSet<(ProducerId, TopicPartition)> = known
         .iter()

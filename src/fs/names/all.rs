@@ -15,11 +15,13 @@ use crate::fs::names::grammar::{self, HeadOrTail, RecordForm, find_name};
 use crate::fs::names::key_names::NamedKey;
 use crate::fs::names::node::{AT_OPENING, AllItem, AllKey, AllKind, AllRecords, Follow, FollowStart, Node};
 use crate::fs::names::tails::{TailOf, TailStart, Tails, Window};
-use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{by_key, key_names, table};
-use crate::fs::{gaps, key_partitions, narrowing};
+use crate::fs::narrowing;
 use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
 use crate::log::source::on_demand::Detail;
+use crate::opened::key_partitions;
+use crate::opened::time_names::{ByTime, Unit};
+use crate::opened::topic_gaps;
 use crate::units::{Offset, Period};
 use crate::view::find::keys::{KeyRange, SearchedKey};
 use crate::view::formats::format::Format;
@@ -123,11 +125,11 @@ pub(super) fn by_key_child(
         return Err(FsError::NotFound);
     }
     // The result is a file of one partition, or none. So no reader would learn of absent partitions.
-    gaps::obey(call, &key.topic, gaps::of_topic(call, &key.topic))?;
+    topic_gaps::obey(call.opened, &key.topic, topic_gaps::of_topic(call.opened, &call.tree(), &key.topic))?;
     let all = call.snapshots(key)?;
     let ruled_out = match &named {
         NamedKey::Whole(name) => {
-            key_partitions::ruled_out(call, name, all.iter().map(|snapshot| snapshot.view()))
+            key_partitions::ruled_out(call.opened, name, all.iter().map(|snapshot| snapshot.view()))
         }
         NamedKey::Cut(..) => HashSet::new(),
     };

@@ -17,9 +17,9 @@ use crate::fs::names::grammar::{
 };
 use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey, PeriodFile, Times};
 use crate::fs::names::table;
-use crate::fs::names::time_names::{ByTime, Clock, Unit};
-use crate::fs::options::Listing;
 use crate::log::source::TimeQuery;
+use crate::opened::options::Listing;
+use crate::opened::time_names::{ByTime, Clock, Unit};
 use crate::units::{Offset, Period, Timestamp};
 use crate::view::formats::format::Formats;
 use crate::view::records::snapshot::Snapshot;

@@ -14,7 +14,7 @@ use crate::catalog::Tree;
 use crate::fs::names::grammar::ViewName;
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::{Node, ROOT_INO};
-use crate::fs::views::PartitionName;
+use crate::opened::views::PartitionName;
 use crate::storage::files::page_cache::PageCache;
 
 /// Something that the kernel should drop from its caches.

@@ -17,9 +17,10 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use crate::input::LineFormat;
+use crate::opened::groups::GROUP_PREFIX;
 use crate::units::Offset;
 use crate::view::formats::format::{Format, Formats};
-use crate::view::lines::LineFormat;
 
 /// The largest number of records that the directory of a range lists. A longer range lists shorter ranges.
 pub(crate) const MAX_NAMES: i64 = 10_000;
@@ -27,8 +28,6 @@ pub(crate) const MAX_NAMES: i64 = 10_000;
 /// The file that explains the names of its directory.
 pub(crate) const README: &str = "README.txt";
 
-/// Precedes the name of a group where it stands for an offset.
-pub(crate) const GROUP_PREFIX: &str = "group-";
 /// The suffix that shows a partition as a `read_committed` consumer sees it.
 const COMMITTED: &str = "@committed";
 /// The suffix that shows keys and values decoded.

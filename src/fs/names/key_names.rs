@@ -17,46 +17,13 @@
 //! building an index.
 
 use crate::fs::names::grammar::{RecordForm, push_escaped, push_hex};
-use crate::log::keys::hash::{LONG_KEY, hash, of_long};
+use crate::log::keys::hash::{LONG_KEY, of_long};
+use crate::opened::escaped_names::{CUT, EMPTY, HASH_DIGITS, named};
+pub use crate::opened::escaped_names::{NamedKey, parse_whole};
 use crate::view::formats::format::Formats;
 
 /// Longer names are shortened. Every key of up to 64 bytes fits, and leaves room for an extension.
 const MAX_NAME: usize = 3 * LONG_KEY;
-/// Precedes the hash in a shortened name. No escape begins like this.
-const CUT: &str = "%~";
-/// The number of hex digits in that hash.
-const HASH_DIGITS: usize = 16;
-/// The name of the empty key.
-const EMPTY: &str = "%";
-
-/// The part of a key that its name contains.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NamedKey {
-    /// The whole key.
-    Whole(Vec<u8>),
-    /// The first bytes of the key, and its hash.
-    Cut(Vec<u8>, u64),
-}
-
-impl NamedKey {
-    /// Whether the name stands for `key`.
-    pub fn is(&self, key: &[u8]) -> bool {
-        match self {
-            Self::Whole(whole) => key == whole,
-            Self::Cut(beginning, hash) => {
-                key.len() > LONG_KEY && key.starts_with(beginning) && of_long(key) == *hash
-            }
-        }
-    }
-
-    /// Returns the hash by which the index finds the key.
-    pub fn hash(&self) -> u64 {
-        match self {
-            Self::Whole(key) => hash(key),
-            Self::Cut(_, hash) => *hash,
-        }
-    }
-}
 
 /// Parses a name in `by-key`: the key, and how its record is shown. `None` if the name is not valid.
 pub fn parse(name: &[u8], formats: &Formats) -> Option<(NamedKey, RecordForm)> {
@@ -67,11 +34,6 @@ pub fn parse(name: &[u8], formats: &Formats) -> Option<(NamedKey, RecordForm)> {
     let split = dot.and_then(|dot| Some((name.get(..dot)?, form(name.get(dot + 1..)?, formats)?)));
     let (stem, form) = split.unwrap_or((name, RecordForm::Value));
     Some((named(stem)?, form))
-}
-
-/// Parses a name that has no format, so that its last dot belongs to the key.
-pub fn parse_whole(name: &[u8]) -> Option<NamedKey> {
-    if name.first().is_none_or(|first| *first == b'.') { None } else { named(name) }
 }
 
 /// Returns the name of a key.
@@ -104,34 +66,6 @@ fn form(extension: &[u8], formats: &Formats) -> Option<RecordForm> {
     RecordForm::of_extension(std::str::from_utf8(extension).ok()?, formats)
 }
 
-fn named(stem: &[u8]) -> Option<NamedKey> {
-    if stem == EMPTY.as_bytes() {
-        return Some(NamedKey::Whole(Vec::new()));
-    }
-    let cut = stem.windows(CUT.len()).position(|two| two == CUT.as_bytes());
-    let Some(cut) = cut else { return unescaped(stem).map(NamedKey::Whole) };
-    let digits = stem.get(cut + CUT.len()..)?;
-    let is_hash = digits.len() == HASH_DIGITS && digits.iter().all(u8::is_ascii_hexdigit);
-    let hash = std::str::from_utf8(digits).ok().filter(|_| is_hash)?;
-    Some(NamedKey::Cut(unescaped(stem.get(..cut)?)?, u64::from_str_radix(hash, 16).ok()?))
-}
-
-fn unescaped(name: &[u8]) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(name.len());
-    let mut rest = name.iter();
-    while let Some(byte) = rest.next() {
-        bytes.push(match byte {
-            b'%' => digit(*rest.next()?)? << 4 | digit(*rest.next()?)?,
-            other => *other,
-        });
-    }
-    Some(bytes)
-}
-
-fn digit(byte: u8) -> Option<u8> {
-    char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -143,6 +77,7 @@ mod tests {
     fn build(key: &[u8]) -> String {
         super::build(key, &Formats::default())
     }
+    use crate::log::keys::hash::hash;
     use crate::view::formats::format::Format;
     use proptest::prelude::*;
 

@@ -15,13 +15,13 @@ use crate::fs::names::node::{
     AllItem, ControlFile, Item, Node, PartitionKey, ROOT_INO, RecordRange, Records, RecordsKind,
 };
 use crate::fs::names::{all, by_time, dumps, key_listing, offsets, source_files};
-use crate::fs::options::Listing;
 use crate::fs::schemas;
+use crate::input::LineFormat;
 use crate::log::LogError;
 use crate::log::source::on_demand::Visit;
+use crate::opened::options::Listing;
 use crate::units::Offset;
 use crate::view::files::measuring::Goal;
-use crate::view::lines::LineFormat;
 
 /// Returns the entries of the directory with inode number `ino`. `.` and `..` come first.
 ///

@@ -22,10 +22,10 @@ use crate::fs::names::node::{
     PartitionKey, RecordRange, Records, RecordsKind, Times,
 };
 use crate::fs::names::offsets::{self, offset_of};
-use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files, table, tails};
 use crate::fs::open_files::handles::Handles;
 use crate::fs::schemas::{self, SCHEMAS};
+use crate::opened::time_names::{ByTime, Unit};
 use crate::units::{Offset, Period};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
@@ -400,7 +400,7 @@ mod tests {
 
     use super::*;
     use crate::fs::mounted::Fs;
-    use crate::fs::options::Options;
+    use crate::opened::options::Options;
 
     /// Compares the types of all listed names below `directory`, and of names that no listing has.
     fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {

@@ -2,9 +2,9 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`grammar`], [`time_names`], [`key_names`] | parse and build the names of records, times and keys |
-//! | `typed_times` | the other forms of times that commands take |
+//! | [`grammar`], [`key_names`] | parse and build the names of records and keys |
 //! | [`node`], `control_file` | all kinds of nodes, and their inode numbers |
+//! | `selection` | the records that a node stands for |
 //! | [`lookup`], [`listing`] | finds a name in a directory; lists a directory |
 //! | `by_time`, [`by_key`], `offsets`, `dumps`, `all` | the directories of these names |
 //! | `key_listing`, `source_files` | lists the keys in `by-key`; finds the files of a partition in the source |
@@ -48,8 +48,6 @@ pub(super) mod source_files;
 pub mod suggest;
 mod table;
 pub(crate) mod tails;
-pub mod time_names;
-pub(crate) mod typed_times;
 pub(crate) mod unreadable;
 pub mod walk;
 
@@ -64,8 +62,10 @@ use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::Node;
 use crate::fs::names::reservations::Reservations;
 use crate::fs::names::tails::Tails;
-use crate::fs::views::PartitionName;
+use crate::opened::views::PartitionName;
 
+#[doc(hidden)]
+pub use crate::opened::time_names;
 #[doc(hidden)]
 pub use grammar::{
     ByOffset, OffsetExpr as Place, RangeEnd, RecordForm, format_of, listed_name, padded, push_escaped,

@@ -9,13 +9,13 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use crate::fs::names::grammar::RecordForm;
-use crate::fs::names::time_names::Unit;
+use crate::input::LineFormat;
+use crate::opened::time_names::Unit;
 use crate::storage::files::FileId;
 use crate::units::{LeaderEpoch, Offset, Period, Timestamp};
 use crate::view::dump::entry::Level;
 use crate::view::find::shown_key::ShownKey;
 use crate::view::formats::format::Format;
-use crate::view::lines::LineFormat;
 use crate::view::scope::Isolation;
 
 pub use crate::fs::names::control_file::ControlFile;

@@ -4,10 +4,10 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::grammar::{ByOffset, HeadOrTail, OffsetExpr, README, RangeEnd};
 use crate::fs::names::node::{AllItem, Item, Node, Records};
-use crate::fs::names::time_names::Unit;
 use crate::fs::names::{all, lookup, table};
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::on_demand::Freshness;
+use crate::opened::time_names::Unit;
 use crate::units::Offset;
 use crate::view::scope::Isolation;
 

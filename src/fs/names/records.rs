@@ -9,6 +9,7 @@ use crate::fs::names::node::{
 };
 use crate::fs::names::walk::ExistingPath;
 use crate::log::partition::ALL_OFFSETS;
+use crate::opened::selected::SelectedFile;
 use crate::units::{Offset, Period};
 use crate::view::find::passing::Passing;
 use crate::view::formats::format::Format;
@@ -37,8 +38,21 @@ impl Fs {
         })
     }
 
-    /// Returns the records that a file has of each partition, for a command that reads them without the file.
-    pub(crate) fn records_in(&self, node: &Node) -> Result<Vec<Passing>, FsError> {
+    /// Returns the records of a file, for a command that reads them as a stream. Take all files before reading any, since
+    /// reading a cluster outdates their nodes.
+    pub(crate) fn select(&self, ExistingPath { path, node }: &ExistingPath) -> SelectedFile {
+        SelectedFile {
+            path: path.clone(),
+            format: node.shown(node.format().unwrap_or(Format::Text)),
+            is_decoded: node.is_decoded(),
+            is_log: node.is_log(),
+            takes_one_pass: node.takes_one_pass(),
+            merged_topic: if let Node::OfAll(key, _) = node { Some(key.topic.clone()) } else { None },
+            partitions: self.records_in(node).map_err(|error| format!("{path}: {error}")),
+        }
+    }
+
+    fn records_in(&self, node: &Node) -> Result<Vec<Passing>, FsError> {
         const NO_END: Offset = ALL_OFFSETS.end;
         let call = self.call();
         if let Node::OfAll(key, AllItem::Records(records)) = node {

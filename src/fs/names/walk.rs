@@ -419,7 +419,7 @@ fn components(path: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fs::options::Options;
+    use crate::opened::options::Options;
     use crate::storage::files::wait_until_settled;
 
     #[test]

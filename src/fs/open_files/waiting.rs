@@ -15,9 +15,9 @@ use crate::fs::names::grammar::README;
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::key_names;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
-use crate::fs::names::time_names::instant;
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::fs::open_files::measuring::{Measurable, Measurement, Measuring};
+use crate::opened::time_names::instant;
 use crate::view::scope::Isolation;
 
 /// How many bytes of the source a request may read itself.

@@ -32,7 +32,7 @@ impl Watches {
 
     /// Watches one partition.
     pub(crate) fn of_partition(call: &Call<'_>, view: &PartitionView) -> Self {
-        Self { watched: Mutex::new(watch(call, view)), known: None }
+        Self { watched: Mutex::new(call.watch_partition(view)), known: None }
     }
 
     /// Watches the directories in which partitions may be created. So far all partitions of the topic count as new. A
@@ -76,19 +76,10 @@ impl Watches {
         let call = &call.anew();
         known.add_new(&call.tree(), |partition| {
             let view = call.view_of(partition)?;
-            let watched = watch(call, &view);
+            let watched = call.watch_partition(&view);
             add(view, watched.clone())?;
             self.watched.lock().extend(watched);
             Ok(())
         })
     }
-}
-
-/// Watches a partition's log, and its high watermark if readers stop there.
-fn watch(call: &Call<'_>, view: &PartitionView) -> Vec<Arc<Watched>> {
-    let mut watched = vec![view.partition.watch(call.watch)];
-    if view.scope.up_to_high_watermark {
-        watched.extend(view.partition.watch_high_watermark(call.watch));
-    }
-    watched
 }

@@ -56,7 +56,7 @@ fn compare(draft: &DraftRun<'_>, lanes: &[&mut Lane]) -> Vec<Finding> {
     let mut comparison =
         Comparison { observer: draft.observer, findings: vec![Finding::Unknown; lanes.len()] };
     let mut pieces = Vec::new();
-    for (index, plan) in plan::plan(draft.fs, &wanted).into_iter().enumerate() {
+    for (index, plan) in plan::plan(draft.opened, &wanted).into_iter().enumerate() {
         let (Ok(plan), Some(saved)) = (plan, &lanes[index].saved) else { continue };
         if plan.gaps.iter().any(Gap::is_fault) {
             continue;
@@ -73,7 +73,7 @@ fn compare(draft: &DraftRun<'_>, lanes: &[&mut Lane]) -> Vec<Finding> {
         }
     }
     draft.observer.begin("comparing", pieces.iter().map(|piece| count(&piece.offsets())).sum());
-    let Ok(()) = rounds::read(draft.fs, &Collecting(&[]), pieces, &mut comparison);
+    let Ok(()) = rounds::read(draft.opened, &Collecting(&[]), pieces, &mut comparison);
     comparison.findings
 }
 

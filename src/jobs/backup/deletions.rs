@@ -9,7 +9,6 @@ use std::ops::Range;
 use super::draft::DraftRun;
 use super::shrinking::ShrunkLog;
 use super::streams::{is_repartition_topic, own_commit};
-use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES};
 use crate::jobs::cleanup::Cleanup;
 use crate::log::LogError;
 use crate::log::backup::clock::RunTimes;
@@ -17,6 +16,7 @@ use crate::log::backup::inventory::{Inventory, LogId};
 use crate::log::backup::rebuilding::batches;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::Topic;
+use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES};
 use crate::units::{Offset, Timestamp};
 use crate::write::append::now;
 
@@ -63,7 +63,7 @@ impl<'a> Deletion<'a> {
         let is_stuck = commit_in(topic).is_some_and(|commit| commit < offsets.end)
             && commit_in(topic) == commit_in(earlier);
         // A broker's disk also loses the segments that have gone to tiered storage.
-        let is_offloaded = draft.fs.source.has_local_files()
+        let is_offloaded = draft.opened.source.has_local_files()
             && topic.config("remote.storage.enable").is_some_and(|value| value == "true");
         let rule = match known_cleanup(topic) {
             _ if is_repartition_topic(&log.name.topic) && !is_stuck => Rule::Decided(Judgement::Ordinary),

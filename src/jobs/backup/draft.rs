@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
 use crate::log::backup::inventory::Inventory;
@@ -12,6 +11,7 @@ use crate::log::backup::names::RunNumber;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
 use crate::log::cleaner::Cleaner;
+use crate::opened::source::Opened;
 
 /// The user's choices.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Request {
 }
 
 pub(super) struct DraftRun<'a> {
-    pub(super) fs: &'a Fs,
+    pub(super) opened: Opened<'a>,
     pub(super) store: &'a Store,
     pub(super) request: &'a Request,
     pub(super) observer: Observer<'a>,

@@ -28,7 +28,7 @@ impl DraftRun<'_> {
             .topics
             .current
             .iter_mut()
-            .filter(|(name, _)| self.fs.options.chosen_for(name).segment_bytes.is_none())
+            .filter(|(name, _)| self.opened.options.chosen_for(name).segment_bytes.is_none())
         {
             let logs = topic.logs.iter_mut().filter(|(_, log)| log.small_segments >= MERGED_SEGMENTS);
             due.extend(logs.map(|(partition, log)| (LogId::new(name, *partition, log), log)));

@@ -10,12 +10,12 @@ use super::rounds::Watching;
 use super::shrinking::ShrunkLog;
 use super::{compaction, streams};
 use crate::client::Cluster;
-use crate::fs::gaps;
 use crate::jobs::observer::path_of;
 use crate::jobs::selection::some_of;
 use crate::log::backup::names::link_of;
 use crate::log::backup::topics::{Log, Succession};
 use crate::log::gap::Deletions;
+use crate::opened::topic_gaps;
 
 /// A segment has no offset index, so a look-up may read all of it.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -71,19 +71,19 @@ impl<'a> DraftRun<'a> {
     }
 
     pub(super) fn lanes(&mut self, topics: &[String]) -> anyhow::Result<Vec<Lane>> {
-        let call = self.fs.call();
-        let cluster = Vec::from_iter(self.fs.source.cluster_ids()).concat();
-        let metadata = self.fs.source.services().brokers.map(Cluster::last_metadata);
-        let count: usize = topics.iter().map(|name| call.tree().numbered(name).count()).sum();
+        let tree = self.opened.list();
+        let cluster = Vec::from_iter(self.opened.source.cluster_ids()).concat();
+        let metadata = self.opened.source.services().brokers.map(Cluster::last_metadata);
+        let count: usize = topics.iter().map(|name| tree.numbered(name).count()).sum();
         let max_markers = (MARKERS / count.max(1)).clamp(MIN_MARKERS, MAX_MARKERS);
         let mut lanes = Vec::new();
         for name in topics {
-            let gaps = [call.tree().mixed_topics(name), gaps::absent_partitions(&call, name)];
+            let gaps = [tree.mixed_topics(name), topic_gaps::absent_partitions(self.opened, &tree, name)];
             self.faults.extend(gaps.iter().flatten().map(ToString::to_string));
             let topic = self.topics.current.entry(name.clone()).or_default();
             let link = link_of(&format!("{cluster} {}", topic.id.as_deref().unwrap_or_default()));
-            let segment_bytes = self.fs.options.chosen_for(name).segment_bytes.unwrap_or(SEGMENT_BYTES);
-            for view in call.views_of(name)? {
+            let segment_bytes = self.opened.options.chosen_for(name).segment_bytes.unwrap_or(SEGMENT_BYTES);
+            for view in self.opened.views_in(&tree, name)? {
                 let own = &view.partition.name;
                 // Without an id, a topic that is created again can't be told by its epochs.
                 let leader = metadata

@@ -12,13 +12,13 @@ use super::lane::Lane;
 use super::leftovers::Leftovers;
 use crate::format::batch::{Decoder, Limits};
 use crate::format::occupancy::Occupancy;
-use crate::fs::mounted::Fs;
 use crate::jobs::tombstones::Interval;
 use crate::jobs::tombstones::recount::{self, Recount, Tally};
 use crate::log::LogError;
 use crate::log::backup::inventory::SavedSegment;
 use crate::log::backup::rebuilding::batches;
 use crate::log::backup::store::{Store, or_damage};
+use crate::opened::source::Opened;
 use crate::threads::side_by_side::Crew;
 use crate::write::append::now;
 
@@ -27,16 +27,22 @@ const CREW: Crew = Crew::of(8);
 
 impl Lane {
     /// Returns the reason why offsets that are found compacted now may have had a tombstone.
-    pub(super) fn risk(&self, fs: &Fs) -> Option<String> {
-        self.risk_since(fs, self.attempt.begun?)
+    pub(super) fn risk(&self, opened: Opened<'_>) -> Option<String> {
+        self.risk_since(opened, self.attempt.begun?)
     }
 
-    fn risk_since(&self, fs: &Fs, (begun, origin): (Instant, u64)) -> Option<String> {
-        Interval::in_first_pass(fs, &self.view.partition, origin, begun.elapsed())?.risk(fs, self.cleaner)
+    fn risk_since(&self, opened: Opened<'_>, (begun, origin): (Instant, u64)) -> Option<String> {
+        Interval::in_first_pass(opened, &self.view.partition, origin, begun.elapsed())?
+            .risk(opened, self.cleaner)
     }
 
     /// Call this after the lane has begun with the segments of another process. Returns the reason of a doubt that it takes over.
-    pub(super) fn resume(&mut self, fs: &Fs, leftovers: &Leftovers, origin: u64) -> Option<String> {
+    pub(super) fn resume(
+        &mut self,
+        opened: Opened<'_>,
+        leftovers: &Leftovers,
+        origin: u64,
+    ) -> Option<String> {
         let noted = leftovers.begun(self.name(), self.attempt.segments.last()?);
         let noted = noted.and_then(|(time, origin)| {
             Some((Instant::now().checked_sub(Duration::from_millis(now().0.abs_diff(time.0)))?, origin))
@@ -45,11 +51,11 @@ impl Lane {
             // No replica has this origin, so all compaction counts as a risk.
             let unknown = (Instant::now(), !origin);
             self.attempt.begun = noted.or(Some(unknown));
-            return self.risk(fs).or_else(|| self.risk_since(fs, unknown));
+            return self.risk(opened).or_else(|| self.risk_since(opened, unknown));
         }
-        let is_in_vain =
-            self.new_bytes() > recount::MAX_BYTES && self.risk_since(fs, (Instant::now(), origin)).is_some();
-        let noted = noted.filter(|noted| is_in_vain || self.risk_since(fs, *noted).is_none());
+        let is_in_vain = self.new_bytes() > recount::MAX_BYTES
+            && self.risk_since(opened, (Instant::now(), origin)).is_some();
+        let noted = noted.filter(|noted| is_in_vain || self.risk_since(opened, *noted).is_none());
         self.attempt.begun = self.attempt.begun.or(noted);
         None
     }

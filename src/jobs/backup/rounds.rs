@@ -30,7 +30,7 @@ pub(super) type Watching<'a> = Option<Result<Watch<'a>, Doubt>>;
 impl<'a> DraftRun<'a> {
     pub(super) fn begin_first_round(&mut self, topics: &[String]) -> Watching<'a> {
         let is_expected = self.previous.is_none() || self.logs_of(topics).any(|log| log.has_transactions);
-        let watch = is_expected.then(|| Watch::before_groups(self.fs));
+        let watch = is_expected.then(|| Watch::before_groups(self.opened));
         self.save_groups(topics);
         watch
     }
@@ -56,7 +56,7 @@ impl<'a> DraftRun<'a> {
         self.topics.group_warnings.iter().for_each(|warning| self.observer.warn(warning));
         self.faults.extend_from_slice(&self.topics.group_faults);
         match cut {
-            _ if self.fs.source.backup().is_some() => self.copy_cut(topics, lanes),
+            _ if self.opened.source.backup().is_some() => self.copy_cut(topics, lanes),
             Ok(cut) => self.save_cut(cut, lanes),
             Err(doubt) => {
                 if lanes.iter().any(|lane| lane.attempt.trail.is_active(begun.0 - ACTIVE_MS)) {
@@ -105,7 +105,7 @@ impl<'a> DraftRun<'a> {
             }
             // The first round may have taken hours. Later ones follow closely if the cleaner is at work, to leave it little time.
             if round < MAX_ROUNDS && (round == 1 || !is_cleaned) {
-                watch = has_transactions(waves.lanes).then(|| Watch::before_groups(self.fs));
+                watch = has_transactions(waves.lanes).then(|| Watch::before_groups(self.opened));
                 add_anchors(waves, &watch);
                 ends_before_groups = ends_of(waves.lanes);
                 self.save_groups(topics);
@@ -127,7 +127,7 @@ impl<'a> DraftRun<'a> {
             return Ok(Cut::default());
         }
         // The first transactions of these topics take another round, if that can watch them.
-        let Some(watch) = watch else { return Watch::before_groups(self.fs).and(Err(Doubt::Unexpected)) };
+        let Some(watch) = watch else { return Watch::before_groups(self.opened).and(Err(Doubt::Unexpected)) };
         let watch = watch.as_ref().map_err(Doubt::clone)?;
         let read = lanes.iter().filter(|lane| lane.step == Step::Done);
         let trails = Vec::from_iter(read.map(|lane| (lane.name(), &lane.attempt.trail)));
@@ -173,7 +173,7 @@ impl<'a> DraftRun<'a> {
 
     /// A backup of a run has the same cut. The groups that it has read obey that already.
     fn copy_cut(&mut self, topics: &[String], lanes: &mut [Lane]) {
-        let Some(run) = self.fs.source.backup() else { return };
+        let Some(run) = self.opened.source.backup() else { return };
         for lane in lanes.iter_mut().filter(|lane| lane.step == Step::Done) {
             let own = run
                 .topics

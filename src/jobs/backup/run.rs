@@ -14,7 +14,6 @@ use super::removal::{self, Obsolete};
 use super::{expiry, pruning, shortening, summarising};
 use crate::decode::places::Export;
 use crate::format::names::BACKUP_MARK;
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
 use crate::log::backup::clock::RunTimes;
@@ -26,6 +25,7 @@ use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::{Published, Store, or_damage};
 use crate::log::backup::survey::Survey;
 use crate::log::backup::topics::{Stamp, Topics};
+use crate::opened::source::Opened;
 use crate::write::append::now;
 
 /// The most faults in a manifest.
@@ -55,7 +55,7 @@ pub(super) struct Previous {
 }
 
 pub(crate) fn take(
-    fs: &Fs,
+    opened: Opened<'_>,
     store: &Arc<Store>,
     request: &Request,
     observer: Observer<'_>,
@@ -67,7 +67,7 @@ pub(crate) fn take(
     };
     let Previous { run: previous, topics, anew } =
         Previous::read(&runs, request, observer).map_err(explain)?;
-    let cluster_id = cluster_id(fs, runs.newest.as_ref())?;
+    let cluster_id = cluster_id(opened, runs.newest.as_ref())?;
     // These two steps may take minutes, and the records of a run should be no later than its time.
     let mut checked =
         Checked::now(&runs, request, anew, &times_now(&runs)).map_err(|error| explain(error.into()))?;
@@ -81,7 +81,7 @@ pub(crate) fn take(
     }
     let mut draft = DraftRun {
         anew,
-        ..DraftRun::new(fs, &runs, request, observer, (previous.as_ref(), topics), &times)?
+        ..DraftRun::new(opened, &runs, request, observer, (previous.as_ref(), topics), &times)?
     };
     let run = draft.make(&runs, cluster_id, times, &mut checked, &leftovers).map_err(explain)?;
     let endangered_runs = shortening::endangered_runs(&runs, &run, observer)?;
@@ -155,8 +155,8 @@ fn with_remedy(runs: &Runs, error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-pub(super) fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Option<String>> {
-    let mut ids = fs.source.cluster_ids();
+pub(super) fn cluster_id(opened: Opened<'_>, previous: Option<&Run>) -> anyhow::Result<Option<String>> {
+    let mut ids = opened.source.cluster_ids();
     ensure!(ids.len() <= 1, "SOURCE has the data of several clusters: {}", Vec::from_iter(ids).join(", "));
     let id = ids.pop_first();
     if let Some(previous) = previous.filter(|previous| previous.cluster_id != id) {
@@ -170,7 +170,7 @@ pub(super) fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Opti
 
 impl<'a> DraftRun<'a> {
     pub(super) fn new(
-        fs: &'a Fs,
+        opened: Opened<'a>,
         runs: &'a Runs,
         request: &'a Request,
         observer: Observer<'a>,
@@ -181,7 +181,7 @@ impl<'a> DraftRun<'a> {
         let keep = shortening::next_keep(runs, request, times)?;
         let period = request.keep.and(keep).and_then(|keep| keep.period_ms).map(Duration::from_millis);
         Ok(Self {
-            fs,
+            opened,
             store: &runs.store,
             request,
             observer,
@@ -362,7 +362,7 @@ impl<'a> DraftRun<'a> {
     /// Returns the document with the registry's schemas. A registry's own topic is saved like any other.
     fn save_schemas(&mut self) -> anyhow::Result<Option<Document>> {
         let earlier = self.schemas.clone();
-        let places = self.fs.options.schema_places(&self.fs.source);
+        let places = self.opened.options.schema_places(&self.opened.source);
         if places.folder.is_some() {
             self.observer.warn("the folder of -o schemas is not saved");
         }

@@ -64,8 +64,8 @@ impl DraftRun<'_> {
         // Streams may have committed and purged since the run has read the groups.
         let deadline = Instant::now() + MARKER_TIME;
         let mut pauses = Pauses::new();
-        while !doubtful.is_empty() && self.fs.source.services().coordinators.is_some() {
-            let later = handover::read(self.fs, &self.topics.groups());
+        while !doubtful.is_empty() && self.opened.source.services().coordinators.is_some() {
+            let later = handover::read(self.opened, &self.topics.groups());
             doubtful.retain(|deleted| !self.accept_purge(deleted, &later.by_topic));
             let has_owner =
                 |(name, _): &Deleted| later.members.keys().any(|group| is_owner(group, &name.topic));

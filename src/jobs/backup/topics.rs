@@ -18,7 +18,7 @@ use crate::log::backup::topics::{FormerTopic, Topic};
 impl DraftRun<'_> {
     /// Returns the topics whose records are to be read.
     pub(super) fn choose_topics(&mut self) -> anyhow::Result<Vec<String>> {
-        let tree = self.fs.source.tree();
+        let tree = self.opened.source.tree();
         let mut taken = topics_in(&tree);
         self.check_names(&taken)?;
         taken.retain(|topic| self.is_selected(topic));
@@ -36,7 +36,7 @@ impl DraftRun<'_> {
     /// The records of any topic may need the registry's topic.
     pub(super) fn is_selected(&self, topic: &str) -> bool {
         let selection = &self.request.selection;
-        selection.has(topic) || topic == self.fs.options.schemas_topic && !selection.excludes(topic)
+        selection.has(topic) || topic == self.opened.options.schemas_topic && !selection.excludes(topic)
     }
 
     /// Only a first run is refused. A timer must go on with the other topics if one of its names is gone.
@@ -46,11 +46,11 @@ impl DraftRun<'_> {
         let unknown = selection.unmatched(&saved.chain(present.iter().copied()).collect::<Vec<_>>());
         for name in selection.unmatched(present) {
             let text =
-                self.fs.source.absence(name, "the source has no such topic, or the user may not see it");
+                self.opened.source.absence(name, "the source has no such topic, or the user may not see it");
             if unknown.contains(&name) { self.faults.push(text) } else { self.observer.warn(text) }
         }
         let is_new = |text: &String| !self.faults.iter().any(|fault| fault.contains(text));
-        selection.abandoned_in(&self.fs.source).filter(is_new).for_each(|text| self.observer.warn(text));
+        selection.abandoned_in(&self.opened.source).filter(is_new).for_each(|text| self.observer.warn(text));
         let is_empty = !present.iter().any(|topic| selection.has(topic));
         if is_empty && self.faults.is_empty() && self.request.forget.is_empty() {
             self.faults.push("the source has no topic to save, or none that the user may see".to_owned());
@@ -108,7 +108,7 @@ impl DraftRun<'_> {
 
     pub(super) fn save_groups(&mut self, taken: &[String]) {
         let saved = taken.iter().filter_map(|name| self.topics.current.get(name));
-        let mut groups = handover::read(self.fs, &saved.flat_map(|topic| topic.commits.keys()).collect());
+        let mut groups = handover::read(self.opened, &saved.flat_map(|topic| topic.commits.keys()).collect());
         for name in taken {
             let commits = &mut self.topics.current.entry(name.clone()).or_default().commits;
             commits.retain(|group, _| groups.may_lack_groups && !groups.members.contains_key(group));
@@ -119,7 +119,7 @@ impl DraftRun<'_> {
     }
 
     fn save_descriptions(&mut self, taken: &[&str]) {
-        let descriptions = describe(self.fs, taken);
+        let descriptions = describe(self.opened, taken);
         self.cleaners.extend(taken.iter().map(|name| (*name).to_owned()).zip(descriptions.cleaners));
         let mut unknown = Vec::new();
         for (name, new) in taken.iter().zip(descriptions.all) {
@@ -133,7 +133,7 @@ impl DraftRun<'_> {
         match descriptions.failure {
             Some(error) => self.faults.push(format!("{text}: {error}")),
             None if unknown.is_empty() => {}
-            None if self.fs.source.has_local_files() => {
+            None if self.opened.source.has_local_files() => {
                 self.observer.warn(format!("{text}: the source doesn't have it"));
             }
             None => self.observer.warn(format!("{text}: the user lacks the ACL DESCRIBE_CONFIGS. So a compacted topic may also end later than the others")),

@@ -15,13 +15,13 @@ use super::leftovers::Leftovers;
 use super::run::{Previous, cluster_id, times_now};
 use super::segment::Publisher;
 use super::waves::Waves;
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::jobs::shard::Shard;
 use crate::log::LogError;
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::Store;
+use crate::opened::source::Opened;
 
 /// A shard looks this often whether its run is committed.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -37,19 +37,19 @@ pub(crate) struct Uploaded {
 }
 
 pub(crate) fn upload(
-    fs: &Fs,
+    opened: Opened<'_>,
     store: &Arc<Store>,
     request: &Request,
     shard: Shard,
     observer: Observer<'_>,
 ) -> anyhow::Result<Uploaded> {
     let runs = Runs::open(store)?;
-    let uploaded = upload_for(fs, &runs, request, shard, observer);
+    let uploaded = upload_for(opened, &runs, request, shard, observer);
     if store.has_reached(runs.last + 1) { Err(too_late(store, runs.last + 1).into()) } else { uploaded }
 }
 
 fn upload_for(
-    fs: &Fs,
+    opened: Opened<'_>,
     runs: &Runs,
     request: &Request,
     shard: Shard,
@@ -57,9 +57,9 @@ fn upload_for(
 ) -> anyhow::Result<Uploaded> {
     let Previous { run: previous, topics, anew } = Previous::read(runs, request, observer)?;
     ensure!(!anew, "the next run can't use the files of shards. Take it without --shard");
-    cluster_id(fs, runs.newest.as_ref())?;
+    cluster_id(opened, runs.newest.as_ref())?;
     let mut draft =
-        DraftRun::new(fs, runs, request, observer, (previous.as_ref(), topics), &times_now(runs))?;
+        DraftRun::new(opened, runs, request, observer, (previous.as_ref(), topics), &times_now(runs))?;
     let taken = draft.choose_topics()?;
     draft.claim_place()?;
     let mut lanes = draft.lanes(&taken)?;

@@ -12,12 +12,12 @@ use super::draft::DraftRun;
 use super::lane::{Beginning, Lane, Precedence, Step};
 use super::leftovers::Leftovers;
 use super::segment::Publisher;
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::{Observer, path_of};
 use crate::jobs::tombstones;
 use crate::jobs::tombstones::recount::{Recount, Tally};
 use crate::log::backup::store::Store;
 use crate::log::gap::{Cause, Gap};
+use crate::opened::source::Opened;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted, count};
 use crate::reader::rounds::{self, Receiver};
@@ -35,7 +35,7 @@ const MAX_PASSES: usize = 10;
 
 /// The partitions of a run while they are read.
 pub(super) struct Waves<'a> {
-    fs: &'a Fs,
+    opened: Opened<'a>,
     store: &'a Store,
     observer: Observer<'a>,
     publisher: &'a Publisher<'a>,
@@ -86,7 +86,7 @@ impl<'a> Waves<'a> {
         leftovers: &'a Leftovers,
     ) -> Self {
         Self {
-            fs: draft.fs,
+            opened: draft.opened,
             store: draft.store,
             observer: draft.observer,
             publisher,
@@ -145,7 +145,7 @@ impl<'a> Waves<'a> {
             .map(|lane| Wanted::all(self.lanes[*lane].view.clone(), Isolation::ReadUncommitted))
             .collect();
         let mut queue = VecDeque::new();
-        for (lane, plan) in open.into_iter().zip(plan::plan_anew(self.fs, &wanted)) {
+        for (lane, plan) in open.into_iter().zip(plan::plan_anew(self.opened, &wanted)) {
             match plan {
                 Ok(plan) => queue.push_back(Waiting {
                     lane,
@@ -165,7 +165,7 @@ impl<'a> Waves<'a> {
         while !queue.is_empty() {
             let wave = queue.drain(..self.size_of_wave(&queue)).collect();
             let pieces = self.begin(wave)?;
-            rounds::read(self.fs, &Collecting(&keys), pieces, self)?;
+            rounds::read(self.opened, &Collecting(&keys), pieces, self)?;
             self.settle_doubts();
         }
         Ok(())
@@ -174,7 +174,7 @@ impl<'a> Waves<'a> {
     /// A log that another process has begun gets one more chance, since the cleaner may have worked only in between.
     fn settle_doubts(&mut self) {
         let mut resumed = std::mem::take(&mut self.resumed);
-        for (name, reason) in self.recount.settle(self.fs, self.observer) {
+        for (name, reason) in self.recount.settle(self.opened, self.observer) {
             match resumed.remove(&name).filter(|lane| self.lanes[*lane].step != Step::Failed) {
                 Some(lane) => {
                     self.lanes[lane].begin_again();
@@ -188,7 +188,7 @@ impl<'a> Waves<'a> {
     /// Goes on behind the leftovers that a lane has adopted.
     fn resume(&mut self, index: usize, origin: u64) -> anyhow::Result<()> {
         let lane = &mut self.lanes[index];
-        let doubt = lane.resume(self.fs, self.leftovers, origin);
+        let doubt = lane.resume(self.opened, self.leftovers, origin);
         let Some(doubt) = doubt.filter(|reason| !self.warnings.contains(reason)) else { return Ok(()) };
         let name = lane.name().clone();
         let tally = lane.adopted(self.store, &self.recount)?;
@@ -236,7 +236,7 @@ impl<'a> Waves<'a> {
         );
         let mut pieces = Vec::new();
         let partitions = Vec::from_iter(wave.iter().map(|waiting| &*waiting.plan.snapshot.partition));
-        let origins = tombstones::origins(self.fs, &partitions);
+        let origins = tombstones::origins(self.opened, &partitions);
         for ((Waiting { lane: index, mut plan, .. }, answer), origin) in
             wave.into_iter().zip(answers).zip(origins)
         {
@@ -296,7 +296,7 @@ impl Receiver<Batches> for Waves<'_> {
         let lane = &mut self.lanes[piece.lane];
         self.open_bytes -= open_bytes(lane);
         // The batches of the first turn were all there at the same time.
-        lane.attempt.risk = lane.has_records().then(|| lane.risk(self.fs)).flatten();
+        lane.attempt.risk = lane.has_records().then(|| lane.risk(self.opened)).flatten();
         if !lane.add(&mut output, self.publisher)? {
             lane.begin_again();
             self.recount.forget(lane.name());

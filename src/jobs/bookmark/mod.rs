@@ -20,7 +20,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 
-use crate::fs::mounted::Fs;
 use crate::jobs::continuity::{batch_before, source_identity, topic_id};
 use crate::jobs::selection::some_of;
 use crate::log::LogError;
@@ -28,6 +27,7 @@ use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
+use crate::opened::source::Opened;
 use crate::reader::bounds::Bound;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
@@ -88,7 +88,7 @@ impl Bookmark {
     /// Fails if the file is in use, or belongs to another source or selection.
     pub(crate) fn open(
         path: &Path,
-        fs: &Fs,
+        opened: Opened<'_>,
         purpose: Purpose,
         settle_output: fn() -> io::Result<()>,
     ) -> anyhow::Result<Self> {
@@ -97,7 +97,7 @@ impl Bookmark {
         selection.dedup();
         let new = Content {
             topicfs_bookmark: VERSION,
-            source: source_identity(fs),
+            source: source_identity(opened),
             selection,
             start,
             partitions: BTreeMap::new(),
@@ -142,7 +142,7 @@ impl Bookmark {
     /// Like [`plan::plan`], from the marks on. Call [`Self::begin`] before reading.
     pub(crate) fn plan(
         &mut self,
-        fs: &Fs,
+        opened: Opened<'_>,
         mut wanted: Vec<Wanted>,
     ) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
         let names = Vec::from_iter(wanted.iter().map(|one| name_of(&one.view.partition)));
@@ -153,29 +153,29 @@ impl Bookmark {
         wanted.iter().for_each(|one| one.view.stop_at_cut());
         self.lanes.extend(names.into_iter().map(|name| Lane { name, is_held: false }));
         if self.is_new {
-            return Ok(plan::plan(fs, &wanted));
+            return Ok(plan::plan(opened, &wanted));
         }
         let marks = wanted.iter().map(|one| self.mark_of(one)).collect::<anyhow::Result<Vec<_>>>()?;
         look_at_all(wanted.iter().map(|one| &*one.view.partition), Detail::Offsets);
         let places = Vec::from_iter(wanted.iter().map(|one| &one.view).zip(&marks));
-        let breaks = at_marks(&places, |snapshot, mark| find_break(fs, snapshot, mark));
+        let breaks = at_marks(&places, |snapshot, mark| find_break(opened, snapshot, mark));
         for ((one, mark), found) in wanted.iter_mut().zip(&marks).zip(&breaks) {
             one.from =
                 Some(Bound::Offset(if let Ok(Some(found)) = found { found.restart } else { mark.next }));
         }
-        let plans = plan::plan(fs, &wanted).into_iter().zip(breaks).zip(&wanted);
+        let plans = plan::plan(opened, &wanted).into_iter().zip(breaks).zip(&wanted);
         Ok(plans.map(|((plan, found), wanted)| self.checked(plan?, wanted.from, found)).collect())
     }
 
     /// Sets the marks to the starts of the plans.
-    pub(crate) fn begin(&mut self, fs: &Fs, plans: &[Result<Plan, Gap>]) -> anyhow::Result<()> {
+    pub(crate) fn begin(&mut self, opened: Opened<'_>, plans: &[Result<Plan, Gap>]) -> anyhow::Result<()> {
         let mut marks = Vec::new();
         for Plan { snapshot, offsets, .. } in plans.iter().flatten() {
             let known = self.content.partitions.get(&name_of(&snapshot.partition));
             let mark = Mark {
                 next: offsets.start.min(snapshot.partition.log_end()?),
                 isolation: snapshot.isolation().name().to_owned(),
-                topic_id: topic_id(fs, &snapshot.partition),
+                topic_id: topic_id(opened, &snapshot.partition),
                 last_batch: known.and_then(|known| known.last_batch),
                 gone: false,
             };

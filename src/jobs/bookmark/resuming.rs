@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::file::Mark;
-use crate::fs::mounted::Fs;
 use crate::jobs::continuity::{Evidence, batch_before, is_replaced, topic_id};
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
+use crate::opened::source::Opened;
 use crate::reader::stretch;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::records::partition_view::PartitionView;
@@ -32,12 +32,16 @@ pub(super) fn at_marks<T: Send>(
     stretch::at_each(marks, before_mark, |snapshot, mark| work(snapshot, mark))
 }
 
-pub(super) fn find_break(fs: &Fs, snapshot: &Snapshot, mark: &Mark) -> Result<Option<Break>, LogError> {
+pub(super) fn find_break(
+    opened: Opened<'_>,
+    snapshot: &Snapshot,
+    mark: &Mark,
+) -> Result<Option<Break>, LogError> {
     let partition = &snapshot.partition;
     let start = snapshot.start()?;
     let next = mark.next;
     let is_recreated =
-        topic_id(fs, partition).zip(mark.topic_id.as_ref()).is_some_and(|(now, then)| now != *then);
+        topic_id(opened, partition).zip(mark.topic_id.as_ref()).is_some_and(|(now, then)| now != *then);
     let (cause, text, restart) = if is_recreated {
         (Cause::Lost, "the topic was deleted and created again since the last run".to_owned(), start)
     } else if is_truncated(snapshot, mark)? {

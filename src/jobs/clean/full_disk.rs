@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use super::Selected;
-use crate::fs::appending::due::refused_topics;
 use crate::log::LogError;
+use crate::opened::due::refused_topics;
 use crate::storage::files::disk::{self, SystemDisk};
 use crate::units::TopicPartition;
 use crate::write::append::owned::OwnedDirectory;

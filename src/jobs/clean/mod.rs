@@ -4,8 +4,8 @@ pub(crate) mod full_disk;
 
 use std::path::PathBuf;
 
-use crate::fs::appending::due::Due;
 use crate::log::LogError;
+use crate::opened::due::Due;
 use crate::units::TopicPartition;
 use crate::write::append::recovery::RecoveryInput;
 use crate::write::upkeep::survey::{Bounds, Survey};

@@ -97,11 +97,11 @@ pub(super) fn run(
 
 impl Loader<'_> {
     fn read(mut self, pieces: Vec<Piece>) -> anyhow::Result<Ended> {
-        let Source { fs, follows, .. } = self.source;
+        let Source { opened, follows, .. } = self.source;
         if *follows {
-            following::follow(fs, self.packing, pieces, &mut self)?;
+            following::follow(opened.lend(), self.packing, pieces, &mut self)?;
         } else {
-            rounds::read(fs, self.packing, pieces, &mut self)?;
+            rounds::read(opened.lend(), self.packing, pieces, &mut self)?;
         }
         if !(self.is_stopped)() {
             self.deliver()?;

@@ -49,7 +49,7 @@ pub(crate) fn run(
     request: &Request,
     observer: Observer<'_>,
 ) -> anyhow::Result<State> {
-    let file = StateFile::lock([&source.fs.source.spec, &source.name(), destination.spec, topic])?;
+    let file = StateFile::lock([&source.opened.source.spec, &source.name(), destination.spec, topic])?;
     if let Some(warning) = file.warning().filter(|_| destination.cluster.is_some()) {
         observer.warn(warning);
     }

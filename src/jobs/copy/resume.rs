@@ -102,8 +102,8 @@ impl Transfer<'_> {
             return Ok(());
         }
         let source = self.source;
-        let fs = self.destination.open_for_reading()?;
-        let (copies, originals) = (fs.views_of(topic)?, source.snapshots(&source.views()?)?);
+        let opened = self.destination.open_for_reading()?;
+        let (copies, originals) = (opened.lend().views_of(topic)?, source.snapshots(&source.views()?)?);
         look_at_all(copies.iter().map(|view| &*view.partition), Detail::Offsets);
         let mut pairs = Vec::new();
         for (id, place, end) in behind {

@@ -55,7 +55,8 @@ impl Transfer<'_> {
         if self.destination.cluster.is_some() || self.request.append && !self.is_new_topic {
             return Ok(());
         }
-        let mut description = describe(&self.source.fs, &[&self.source.topic]).all.pop().unwrap_or_default();
+        let mut description =
+            describe(self.source.opened.lend(), &[&self.source.topic]).all.pop().unwrap_or_default();
         description.partitions = self.destination.partitions(self.topic)?.last().map_or(0, |last| last + 1);
         if let Some(configs) = &mut description.configs {
             // The sizes of segments and indexes in the options are meant for this directory.

@@ -5,18 +5,19 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::{anyhow, bail};
 
-use crate::fs::gaps;
-use crate::fs::mounted::Fs;
 use crate::jobs::descriptions::describe;
 use crate::jobs::observer::path_of;
 use crate::jobs::status::{self, COULD_NOT_RUN, Reading};
 use crate::log::cleaner::Cleaner;
 use crate::log::gap::Gap;
 use crate::log::partition::look_at_all;
+use crate::opened::hints;
+use crate::opened::source::OpenedSource;
+use crate::opened::topic_gaps;
+use crate::query::condition::Condition;
 use crate::reader::bounds::{Bound, TopicBounds};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::units::{Offset, PartitionId, Timestamp};
-use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -24,7 +25,7 @@ use crate::write::append::{now, topics};
 
 /// The records to copy.
 pub(crate) struct Source {
-    pub(crate) fs: Arc<Fs>,
+    pub(crate) opened: Arc<OpenedSource>,
     pub(crate) topic: String,
     /// The only partition to copy.
     pub(crate) partition: Option<PartitionId>,
@@ -37,15 +38,15 @@ pub(crate) struct Source {
     /// These ends replace `to`, so that a source which grows gives only the records of a plan.
     pub(crate) planned_ends: BTreeMap<PartitionId, Offset>,
     /// A time before any plan.
-    pub(crate) opened: Timestamp,
+    pub(crate) opened_at: Timestamp,
     pub(crate) cleaner: OnceLock<Cleaner>,
 }
 
 impl Source {
     /// All committed records of a topic, unless the user has chosen another isolation.
-    pub(crate) fn new(fs: Arc<Fs>, topic: &str, isolation: Option<Isolation>) -> Self {
+    pub(crate) fn new(opened: Arc<OpenedSource>, topic: &str, isolation: Option<Isolation>) -> Self {
         Self {
-            fs,
+            opened,
             topic: topic.to_owned(),
             partition: None,
             isolation: isolation.unwrap_or(Isolation::ReadCommitted),
@@ -54,7 +55,7 @@ impl Source {
             follows: false,
             passes_open_transactions: false,
             planned_ends: BTreeMap::new(),
-            opened: now(),
+            opened_at: now(),
             cleaner: OnceLock::new(),
         }
     }
@@ -63,10 +64,14 @@ impl Source {
     pub(crate) fn check_usable(&self) -> anyhow::Result<()> {
         let views = self.views()?;
         if views.is_empty() {
-            bail!(self.fs.absence(&self.name(), "the source has no such topic or partition"));
+            bail!(hints::absence(
+                self.opened.lend(),
+                &self.name(),
+                "the source has no such topic or partition"
+            ));
         }
         self.check(&self.gaps())?;
-        let tree = self.fs.source.tree();
+        let tree = self.opened.source.tree();
         views.iter().try_for_each(|view| self.check(tree.replica_gaps(&view.partition)))
     }
 
@@ -77,7 +82,7 @@ impl Source {
 
     /// Returns the warnings that an earlier copy or a backup has left for its readers.
     pub(crate) fn remarks(&self) -> Vec<String> {
-        let tree = self.fs.source.tree();
+        let tree = self.opened.source.tree();
         let first = tree.numbered(&self.topic).next();
         first.and_then(|first| first.noted(|note| Some(note.remarks.clone()))).unwrap_or_default()
     }
@@ -95,7 +100,7 @@ impl Source {
 
     /// Returns the partitions to copy, in order.
     pub(crate) fn views(&self) -> anyhow::Result<Vec<Arc<PartitionView>>> {
-        let mut views = self.fs.views_of(&self.topic)?;
+        let mut views = self.opened.lend().views_of(&self.topic)?;
         views.retain(|view| self.partition.is_none_or(|only| only == view.partition.name.partition));
         Ok(views)
     }
@@ -108,12 +113,12 @@ impl Source {
 
     /// Returns the number of the topic's partitions. A directory may hold only some of them.
     pub(crate) fn partition_count(&self) -> PartitionId {
-        gaps::partition_count(&self.fs.call(), &self.topic)
+        topic_gaps::partition_count(self.opened.lend(), &self.opened.source.tree(), &self.topic)
     }
 
     /// Returns the text that tells the topic from an earlier one of its name; `None` before Kafka 2.8.
     pub(crate) fn topic_id(&self) -> anyhow::Result<Option<String>> {
-        let id = match self.fs.source.services().appends {
+        let id = match self.opened.source.services().appends {
             Some(cluster) => cluster.metadata()?.topic(&self.topic).and_then(|topic| topic.id),
             None => {
                 self.views()?.iter().find_map(|view| topics::topic_id(view.partition.origin.directory()?))
@@ -124,22 +129,24 @@ impl Source {
 
     /// Returns the time of the run that has taken the topic, if the source is a backup.
     pub(crate) fn saved_at(&self) -> Option<Timestamp> {
-        let run = self.fs.source.backup()?;
+        let run = self.opened.source.backup()?;
         Some(run.topics.current.get(&self.topic)?.taken_by.unwrap_or(run.stamp).time_ms)
     }
 
     /// Returns a time up to which the next plan will have all records.
     pub(super) fn time_of_ends(&self) -> Timestamp {
-        self.saved_at().unwrap_or_else(|| if self.planned_ends.is_empty() { now() } else { self.opened })
+        self.saved_at().unwrap_or_else(|| if self.planned_ends.is_empty() { now() } else { self.opened_at })
     }
 
     /// A cluster is asked at the first call.
     pub(super) fn cleaner(&self) -> Cleaner {
-        *self.cleaner.get_or_init(|| describe(&self.fs, &[&self.topic]).cleaners.pop().unwrap_or_default())
+        *self
+            .cleaner
+            .get_or_init(|| describe(self.opened.lend(), &[&self.topic]).cleaners.pop().unwrap_or_default())
     }
 
     pub(crate) fn is_live(&self) -> bool {
-        self.fs.source.services().appends.is_some()
+        self.opened.source.services().appends.is_some()
     }
 
     /// Plans each partition from its own start on.
@@ -148,7 +155,7 @@ impl Source {
         starts: impl Iterator<Item = (Arc<PartitionView>, Option<Bound>)>,
     ) -> anyhow::Result<Vec<Plan>> {
         let wanted: Vec<_> = starts.map(|(view, from)| self.wanted(view, from)).collect();
-        plan::plan(&self.fs, &wanted).into_iter().map(|plan| self.checked(plan)).collect()
+        plan::plan(self.opened.lend(), &wanted).into_iter().map(|plan| self.checked(plan)).collect()
     }
 
     /// Fails if a partition can't be read, or has a gap that a copy must not pass.
@@ -159,21 +166,21 @@ impl Source {
 
     /// Returns the gaps that lie in none of the partitions.
     pub(crate) fn gaps(&self) -> Vec<Gap> {
-        let mut found = self.fs.source.tree().archive_gaps().to_vec();
-        let call = self.fs.call();
+        let (opened, tree) = (self.opened.lend(), self.opened.source.tree());
+        let mut found = tree.archive_gaps().to_vec();
         if let Some(partition) = self.partition {
-            found.extend(gaps::beside_partition(&call, &self.topic, &partition.to_string()));
+            found.extend(topic_gaps::beside_partition(opened, &tree, &self.topic, &partition.to_string()));
         } else {
-            found.extend(gaps::of_topic(&call, &self.topic));
+            found.extend(topic_gaps::of_topic(opened, &tree, &self.topic));
             // A copy of the topic lacks them even if SOURCE names only one partition or broker.
-            found.extend(gaps::absent_partitions(&call, &self.topic));
+            found.extend(topic_gaps::absent_partitions(opened, &tree, &self.topic));
         }
         found
     }
 
     /// Returns the exit code that a gap gives the copy.
     pub(crate) fn status_of(&self, gap: &Gap) -> u8 {
-        status::of_gap(Reading::Copy(self.fs.of_topic(&self.topic).scope()), gap)
+        status::of_gap(Reading::Copy(self.opened.lend().of_topic(&self.topic).scope()), gap)
     }
 
     /// Fails if the condition has judged a record without its schema. A later run may have the schema, and would choose other records.

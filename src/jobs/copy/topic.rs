@@ -5,12 +5,12 @@ use anyhow::bail;
 use super::request::Request;
 use super::source::Source;
 use crate::client::Intent;
-use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
-use crate::fs::options::topic_options::{CONFIGS, TopicChoices};
 use crate::jobs::destination::{Destination, NewTopic};
 use crate::jobs::observer::{Observer, counted};
 use crate::log::metadata::{Layer, TopicInCluster};
 use crate::log::source::data_directories;
+use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
+use crate::opened::options::topic_options::{CONFIGS, TopicChoices};
 use crate::units::PartitionId;
 use crate::view::reports::configs::ConfigSource;
 
@@ -137,7 +137,7 @@ pub(in crate::jobs) fn is_source(
     if topic != source.topic {
         return Ok(false);
     }
-    if let (Some(from), Some(to)) = (source.fs.source.services().appends, &destination.cluster) {
+    if let (Some(from), Some(to)) = (source.opened.source.services().appends, &destination.cluster) {
         let (from, to) = (from.metadata()?, to.cluster.metadata()?);
         let same_id = from.topic(topic).zip(to.topic(topic)).is_some_and(|(from, to)| from.id == to.id);
         return Ok(same_id && from.cluster_id == to.cluster_id);
@@ -157,7 +157,7 @@ fn configs(
     topic: &str,
     observer: Observer<'_>,
 ) -> Vec<(String, String)> {
-    let mut known = source.fs.source.tree().described(&source.fs.cluster, &source.topic);
+    let mut known = source.opened.source.tree().described(&source.opened.cluster, &source.topic);
     if known.id.is_none() || source.is_live() && known.configs.is_empty() {
         observer.warn(format!(
             "the configuration of {} is not known; the copy gets the brokers' defaults, unless -o sets it",

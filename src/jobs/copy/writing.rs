@@ -14,11 +14,11 @@ use super::source::Source;
 use super::state::{OpenRequests, State, StateFile};
 use super::topic;
 use crate::decode::{Meanings, NewIds};
-use crate::fs::options::topic_configs::TopicConfigs;
-use crate::fs::options::topic_options::TopicChoices;
 use crate::jobs::destination::{Destination, LazySource};
 use crate::jobs::observer::{Observer, with_causes};
 use crate::net::retry::Pauses;
+use crate::opened::options::topic_configs::TopicConfigs;
+use crate::opened::options::topic_options::TopicChoices;
 use crate::units::{Offset, ProducerId, Timestamp};
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::LogConfig;
@@ -62,11 +62,11 @@ pub(super) enum Stage {
 
 impl Transfer<'_> {
     fn meanings(&self) -> Option<Meanings> {
-        let source =
-            Some(self.source.fs.schemas_of(&self.source.topic)).filter(|schemas| schemas.has_places())?;
+        let source = Some(self.source.opened.lend().schemas_of(&self.source.topic))
+            .filter(|schemas| schemas.has_places())?;
         let (destination, topic) =
             (LazySource::new(self.destination.spec, self.destination.config), self.topic.to_owned());
-        Some(Meanings::new(source, move || Ok(destination.get()?.schemas_of(&topic))))
+        Some(Meanings::new(source, move || Ok(destination.get()?.lend().schemas_of(&topic))))
     }
 
     /// Opens the topic without the producer of the state.

@@ -17,14 +17,14 @@ use super::rules::{Cut, Groups};
 use super::trail::{Earlier, Positions};
 use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::format::names::INTERNAL_TOPICS;
-use crate::fs::gaps;
-use crate::fs::mounted::Fs;
 use crate::jobs::backup::streams::{is_owner, is_repartition_topic, own_commit};
 use crate::jobs::commits;
 use crate::log::LogError;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::{Commit, CommitChanges};
 use crate::log::partition::Partition;
+use crate::opened::source::Opened;
+use crate::opened::topic_gaps;
 use crate::reader::piece::NO_END;
 use crate::reader::plan::Plan;
 use crate::units::{Offset, Timestamp};
@@ -37,24 +37,24 @@ const UNSAFE_MS: i64 = 3 * 60 * 1000;
 pub(super) const ASSUMPTION: &str = "the brokers' clocks ran steadily within 30 s of each other, and no replica lagged by more than 2 minutes";
 
 /// Whether a source is made of data directories that no broker uses.
-pub(super) fn are_dead(fs: &Fs) -> bool {
-    let tree = fs.source.tree();
-    fs.source.has_local_files()
-        && fs.source.backup().is_none()
+pub(super) fn are_dead(opened: Opened<'_>) -> bool {
+    let tree = opened.source.tree();
+    opened.source.has_local_files()
+        && opened.source.backup().is_none()
         && !tree.topics.values().flatten().any(|one| one.is_in_use())
 }
 
 /// Makes committed readers of these topics obey their cut. Returns the changes of the groups' offsets, by topic.
-pub(crate) fn apply(fs: &Fs, topics: &[&str]) -> anyhow::Result<BTreeMap<String, CommitChanges>> {
-    ensure!(are_dead(fs), "--cut needs the disks of stopped brokers. A backup has its own cut");
+pub(crate) fn apply(opened: Opened<'_>, topics: &[&str]) -> anyhow::Result<BTreeMap<String, CommitChanges>> {
+    ensure!(are_dead(opened), "--cut needs the disks of stopped brokers. A backup has its own cut");
     ensure!(
         !topics.iter().any(|topic| INTERNAL_TOPICS.contains(topic)),
         "--cut doesn't apply to Kafka's internal topics"
     );
-    let Cut { mut firsts, commits, .. } = find(fs, topics, &|_| true)
+    let Cut { mut firsts, commits, .. } = find(opened, topics, &|_| true)
         .map_err(|doubt| anyhow!("--cut: no consistent cut was found: {doubt}"))?;
     for topic in topics {
-        for view in fs.views_of(topic)? {
+        for view in opened.views_of(topic)? {
             view.set_cut(firsts.remove(&view.partition.name).unwrap_or_default());
         }
     }
@@ -62,8 +62,12 @@ pub(crate) fn apply(fs: &Fs, topics: &[&str]) -> anyhow::Result<BTreeMap<String,
 }
 
 /// Returns the verdict on the topics and their groups without a cut.
-pub(super) fn verdict(fs: &Fs, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Verdict {
-    match find(fs, topics, has_transactions) {
+pub(super) fn verdict(
+    opened: Opened<'_>,
+    topics: &[&str],
+    has_transactions: &dyn Fn(&str) -> bool,
+) -> Verdict {
+    match find(opened, topics, has_transactions) {
         Ok(cut) if cut.hidden.is_empty() && cut.commits.is_empty() => Verdict::consistent(Some(ASSUMPTION)),
         Ok(_) => Verdict::unknown(
             "the disks have only parts of the last transactions. --cut leaves these out, with all that depends on them",
@@ -72,16 +76,16 @@ pub(super) fn verdict(fs: &Fs, topics: &[&str], has_transactions: &dyn Fn(&str) 
     }
 }
 
-fn find(fs: &Fs, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Result<Cut, Doubt> {
-    let disks = Disks::open(fs, topics)?;
-    let groups = commits::read(fs);
+fn find(opened: Opened<'_>, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Result<Cut, Doubt> {
+    let disks = Disks::open(opened, topics)?;
+    let groups = commits::read(opened);
     if let Some(fault) = groups.faults.first() {
         return Err(Doubt::Unreadable(fault.clone()));
     }
     let groups = groups.by_topic.iter().map(|(topic, commits)| (topic.as_str(), commits)).collect();
     let logs = disks.read_logs(has_transactions)?;
     let read = |margin, lookback: &Lookback| disks.read_internal_topics(&logs, margin, lookback);
-    let cut = reading::until_cut(fs, &disks.journals, &groups, read, |_, _| true)?;
+    let cut = reading::until_cut(opened, &disks.journals, &groups, read, |_, _| true)?;
     for plan in &disks.logs {
         if is_cleaned_for_hidden(plan, &logs, &cut)? || lacks_input(plan, &groups, &cut) {
             return Err(Doubt::Removed(plan.snapshot.partition.name.clone()));
@@ -119,7 +123,7 @@ fn lacks_input(plan: &Plan, groups: &Groups<'_>, cut: &Cut) -> bool {
 }
 
 struct Disks<'a> {
-    fs: &'a Fs,
+    opened: Opened<'a>,
     horizon: Timestamp,
     settled: Positions,
     journals: Vec<Plan>,
@@ -128,26 +132,28 @@ struct Disks<'a> {
 }
 
 impl<'a> Disks<'a> {
-    fn open(fs: &'a Fs, topics: &[&str]) -> Result<Self, Doubt> {
-        let journals = reading::plans(fs, &[TRANSACTIONS_TOPIC])?;
+    fn open(opened: Opened<'a>, topics: &[&str]) -> Result<Self, Doubt> {
+        let journals = reading::plans(opened, &[TRANSACTIONS_TOPIC])?;
         if journals.is_empty() {
             return Err(Doubt::Unreadable(format!("the source has no {TRANSACTIONS_TOPIC}")));
         }
-        let call = fs.call();
-        if let Some(gap) =
-            topics.iter().chain(&[TRANSACTIONS_TOPIC]).find_map(|topic| gaps::absent_partitions(&call, topic))
+        let tree = opened.source.tree();
+        if let Some(gap) = topics
+            .iter()
+            .chain(&[TRANSACTIONS_TOPIC])
+            .find_map(|topic| topic_gaps::absent_partitions(opened, &tree, topic))
         {
             return Err(Doubt::Unreadable(gap.to_string()));
         }
-        let commit_logs = reading::plans(fs, &[OFFSETS_TOPIC])?;
-        let logs = reading::plans(fs, topics)?;
+        let commit_logs = reading::plans(opened, &[OFFSETS_TOPIC])?;
+        let logs = reading::plans(opened, topics)?;
         let horizon =
-            Timestamp(first_end(fs, journals.iter().chain(&commit_logs).chain(&logs)).0 - UNSAFE_MS);
+            Timestamp(first_end(opened, journals.iter().chain(&commit_logs).chain(&logs)).0 - UNSAFE_MS);
         let settled = journals
             .iter()
             .map(|plan| Ok((plan.snapshot.partition.name.partition, offset_at(plan, horizon)?)));
         let settled = Positions::new(settled.collect::<Result<_, Doubt>>()?);
-        Ok(Self { fs, horizon, settled, journals, commit_logs, logs })
+        Ok(Self { opened, horizon, settled, journals, commit_logs, logs })
     }
 
     /// Returns a time that lies before the horizon by all clocks.
@@ -180,7 +186,7 @@ impl<'a> Disks<'a> {
             };
             trail.add_anchor_at(Offset(0), &self.settled);
         }
-        reading.run(self.fs)
+        reading.run(self.opened)
     }
 
     fn read_internal_topics<'b>(
@@ -206,7 +212,7 @@ impl<'a> Disks<'a> {
                 reading.add_commit_log(plan, recent.plus(-margin)..plan.offsets.end, NO_END, Earlier::Unread);
             trail.add_anchor_at(Offset(0), &self.settled);
         }
-        let evidence = reading.run(self.fs)?;
+        let evidence = reading.run(self.opened)?;
         for (plan, journal) in self.journals.iter().zip(evidence.journals.values()) {
             if journal.offsets.start > offset_at(plan, self.long_ago())? {
                 return Err(Doubt::Overtaken);
@@ -227,11 +233,11 @@ fn offset_at(plan: &Plan, time: Timestamp) -> Result<Offset, LogError> {
 }
 
 /// Returns a time at which the data directories of all these logs were still written to.
-fn first_end<'a>(fs: &Fs, plans: impl Iterator<Item = &'a Plan>) -> Timestamp {
+fn first_end<'a>(opened: Opened<'_>, plans: impl Iterator<Item = &'a Plan>) -> Timestamp {
     let mut ends: BTreeMap<_, _> = plans
         .map(|plan| (plan.snapshot.partition.origin.path().parent().map(ToOwned::to_owned), Timestamp(0)))
         .collect();
-    for partition in fs.source.tree().topics.values().flatten() {
+    for partition in opened.source.tree().topics.values().flatten() {
         if let Some(end) = ends.get_mut(&partition.origin.path().parent().map(ToOwned::to_owned)) {
             *end = last_time_of_broker(partition).map_or(*end, |time| time.max(*end));
         }

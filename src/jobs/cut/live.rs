@@ -21,7 +21,7 @@ use super::rules::{Cut, Groups};
 use super::trail::{Earlier, Positions, Trail};
 use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::client::{At, Cluster};
-use crate::fs::mounted::Fs;
+use crate::opened::source::Opened;
 use crate::reader::plan::Plan;
 use crate::units::TopicPartition;
 
@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The positions of the internal topics around one reading of groups and ends.
 pub(in crate::jobs) struct Watch<'a> {
-    fs: &'a Fs,
+    opened: Opened<'a>,
     cluster: Cluster,
     stable_commits: Positions,
     begun: Positions,
@@ -41,19 +41,19 @@ pub(in crate::jobs) struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    pub(in crate::jobs) fn before_groups(fs: &'a Fs) -> Result<Self, Doubt> {
+    pub(in crate::jobs) fn before_groups(opened: Opened<'a>) -> Result<Self, Doubt> {
         let cluster =
-            fs.source.services().coordinators.filter(|cluster| cluster.settings().replica.is_none());
+            opened.source.services().coordinators.filter(|cluster| cluster.settings().replica.is_none());
         let cluster =
             cluster.ok_or_else(|| Doubt::Unreadable("the source is not a whole live cluster".to_owned()))?;
-        if fs.source.tree().numbered(TRANSACTIONS_TOPIC).next().is_none() {
+        if opened.source.tree().numbered(TRANSACTIONS_TOPIC).next().is_none() {
             return Err(Doubt::Hidden(TRANSACTIONS_TOPIC));
         }
         let cluster = cluster.with_timeout(PATIENCE);
-        let stable_commits = positions(fs, &cluster, OFFSETS_TOPIC, At::Committed)?;
-        let begun = positions(fs, &cluster, TRANSACTIONS_TOPIC, At::End)?;
+        let stable_commits = positions(opened, &cluster, OFFSETS_TOPIC, At::Committed)?;
+        let begun = positions(opened, &cluster, TRANSACTIONS_TOPIC, At::End)?;
         Ok(Self {
-            fs,
+            opened,
             cluster,
             stable_commits,
             settled: begun.clone(),
@@ -64,12 +64,12 @@ impl<'a> Watch<'a> {
     }
 
     pub(in crate::jobs) fn before_ends(self) -> Result<Self, Doubt> {
-        Ok(Self { settled: positions(self.fs, &self.cluster, TRANSACTIONS_TOPIC, At::End)?, ..self })
+        Ok(Self { settled: positions(self.opened, &self.cluster, TRANSACTIONS_TOPIC, At::End)?, ..self })
     }
 
     pub(in crate::jobs) fn after_ends(self) -> Result<Self, Doubt> {
-        let commit_logs = reading::plans(self.fs, &[OFFSETS_TOPIC])?;
-        let journals = reading::plans(self.fs, &[TRANSACTIONS_TOPIC])?;
+        let commit_logs = reading::plans(self.opened, &[OFFSETS_TOPIC])?;
+        let journals = reading::plans(self.opened, &[TRANSACTIONS_TOPIC])?;
         Ok(Self { commit_logs, journals, ..self })
     }
 
@@ -82,7 +82,7 @@ impl<'a> Watch<'a> {
         let is_worth_more =
             |doubt: &Doubt, margin| matches!(doubt, Doubt::Unmatched(_)) && margin == MARGINS[0];
         let read = |margin, lookback: &Lookback| self.read(trails, margin, lookback);
-        reading::until_cut(self.fs, &self.journals, groups, read, is_worth_more)
+        reading::until_cut(self.opened, &self.journals, groups, read, is_worth_more)
     }
 
     fn read<'b>(
@@ -108,7 +108,7 @@ impl<'a> Watch<'a> {
                 .add_commit_log(plan, offsets, stable, Earlier::Finished)
                 .add_anchor_at(stable, &self.begun);
         }
-        let evidence = reading.run(self.fs)?;
+        let evidence = reading.run(self.opened)?;
         let is_compacted = |plan: &Plan| evidence.trails[&plan.snapshot.partition.name].anchor().is_none();
         if self.commit_logs.iter().any(is_compacted) { Err(Doubt::Overtaken) } else { Ok(evidence) }
     }
@@ -125,9 +125,9 @@ impl<'a> Watch<'a> {
     }
 }
 
-fn positions(fs: &Fs, cluster: &Cluster, topic: &str, at: At) -> Result<Positions, Doubt> {
+fn positions(opened: Opened<'_>, cluster: &Cluster, topic: &str, at: At) -> Result<Positions, Doubt> {
     let names: Vec<_> =
-        fs.source.tree().numbered(topic).map(|one| internal(topic, one.name.partition)).collect();
+        opened.source.tree().numbered(topic).map(|one| internal(topic, one.name.partition)).collect();
     let answers = names.iter().zip(cluster.offsets(&names, at)).map(|(name, answer)| {
         let answer = answer.map_err(|error| Doubt::Unreadable(error.to_string()))?;
         Ok((name.partition, answer.map(|(offset, _)| offset).unwrap_or_default()))

@@ -18,11 +18,11 @@ use crate::format::batch::Header;
 use crate::format::occupancy::Occupancy;
 use crate::format::record::Record;
 use crate::format::schema::{InternalTopic, decode_key, decode_value};
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::path_of;
 use crate::log::LogError;
 use crate::log::backup::topics::Commit;
 use crate::log::transactions::events::TxnEvent;
+use crate::opened::source::Opened;
 use crate::reader::piece::{NO_END, Piece, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds::{self, Receiver};
@@ -61,20 +61,20 @@ enum Content {
 }
 
 /// Returns the current offsets of all partitions of these topics. A topic that the source lacks has none.
-pub(super) fn plans(fs: &Fs, topics: &[&str]) -> Result<Vec<Plan>, Doubt> {
+pub(super) fn plans(opened: Opened<'_>, topics: &[&str]) -> Result<Vec<Plan>, Doubt> {
     let mut wanted = Vec::new();
     for topic in topics {
-        let views = fs.views_of(topic).map_err(|error| Doubt::Unreadable(format!("{topic}: {error}")))?;
+        let views = opened.views_of(topic).map_err(|error| Doubt::Unreadable(format!("{topic}: {error}")))?;
         wanted.extend(views.into_iter().map(|view| Wanted::all(view, Isolation::ReadUncommitted)));
     }
     let checked = |plan: Plan| plan.gaps.iter().find(|gap| gap.is_fault()).cloned().map_or(Ok(plan), Err);
-    let all = plan::plan_anew(fs, &wanted).into_iter().map(|plan| plan.and_then(checked));
+    let all = plan::plan_anew(opened, &wanted).into_iter().map(|plan| plan.and_then(checked));
     all.collect::<Result<_, _>>().map_err(|gap| Doubt::Unreadable(gap.to_string()))
 }
 
 /// Reads with ever wider margins until there is a cut. `is_worth_more` judges the doubt that a margin has left.
 pub(super) fn until_cut<'a>(
-    fs: &Fs,
+    opened: Opened<'_>,
     journals: &[Plan],
     groups: &Groups<'_>,
     read: impl Fn(i64, &Lookback) -> Result<Evidence<'a>, Doubt>,
@@ -90,7 +90,7 @@ pub(super) fn until_cut<'a>(
         };
         if !has_searched && let Err(doubt @ Doubt::UnknownProducer(..)) = evidence.check() {
             has_searched = true;
-            lookback = look_back(fs, journals, &evidence)?.ok_or(doubt)?;
+            lookback = look_back(opened, journals, &evidence)?.ok_or(doubt)?;
             if evidence.journals.keys().any(|partition| lookback.first_prepare(*partition).is_some()) {
                 // Two readings at once would double the memory.
                 drop(evidence);
@@ -107,10 +107,14 @@ pub(super) fn until_cut<'a>(
 }
 
 /// Returns a finished search, or `None` if it would take too many records.
-fn look_back(fs: &Fs, journals: &[Plan], evidence: &Evidence<'_>) -> Result<Option<Lookback>, Doubt> {
+fn look_back(
+    opened: Opened<'_>,
+    journals: &[Plan],
+    evidence: &Evidence<'_>,
+) -> Result<Option<Lookback>, Doubt> {
     let mut lookback = Lookback::new(evidence);
     while let Some(step) = lookback.next_step() {
-        rounds::read(fs, &Decoding, windows(journals, &step), &mut lookback)?;
+        rounds::read(opened, &Decoding, windows(journals, &step), &mut lookback)?;
         if lookback.is_beyond_limit() {
             return Ok(None);
         }
@@ -119,8 +123,8 @@ fn look_back(fs: &Fs, journals: &[Plan], evidence: &Evidence<'_>) -> Result<Opti
     if !lookback.has_found_all() {
         let newer =
             evidence.journals.iter().map(|(partition, journal)| (*partition, journal.offsets.end..NO_END));
-        let pieces = windows(&plans(fs, &[TRANSACTIONS_TOPIC])?, &newer.collect());
-        rounds::read(fs, &Decoding, pieces, &mut lookback)?;
+        let pieces = windows(&plans(opened, &[TRANSACTIONS_TOPIC])?, &newer.collect());
+        rounds::read(opened, &Decoding, pieces, &mut lookback)?;
     }
     if lookback.is_beyond_limit() { Err(Doubt::Overtaken) } else { Ok(Some(lookback)) }
 }
@@ -172,8 +176,8 @@ impl<'a> Reading<'a> {
         start
     }
 
-    pub(super) fn run(mut self, fs: &Fs) -> Result<Evidence<'a>, Doubt> {
-        rounds::read(fs, &Decoding, std::mem::take(&mut self.pieces), &mut self)?;
+    pub(super) fn run(mut self, opened: Opened<'_>) -> Result<Evidence<'a>, Doubt> {
+        rounds::read(opened, &Decoding, std::mem::take(&mut self.pieces), &mut self)?;
         Ok(self.evidence)
     }
 

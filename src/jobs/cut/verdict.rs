@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::disks;
 use crate::catalog::coordinators::TRANSACTIONS_TOPIC;
-use crate::fs::mounted::Fs;
 use crate::log::backup::manifest::Verdict;
+use crate::opened::source::Opened;
 
 /// The facts that a job has found by reading its topics.
 pub(in crate::jobs) struct Findings<'a> {
@@ -17,19 +17,19 @@ pub(in crate::jobs) struct Findings<'a> {
 }
 
 impl Findings<'_> {
-    pub(in crate::jobs) fn verdict(&self, fs: &Fs) -> Verdict {
+    pub(in crate::jobs) fn verdict(&self, opened: Opened<'_>) -> Verdict {
         let topics = Vec::from_iter(self.has_transactions.keys().copied());
         let has_any = self.has_transactions.values().any(|has| *has);
         // One disk may have the offsets of a transaction, while another lacks all its records.
-        let has_coordinators = fs.source.tree().numbered(TRANSACTIONS_TOPIC).next().is_some();
+        let has_coordinators = opened.source.tree().numbered(TRANSACTIONS_TOPIC).next().is_some();
         if self.has_faults {
             Verdict::unknown("the source lacks records or groups")
-        } else if let Some(run) = fs.source.backup() {
+        } else if let Some(run) = opened.source.backup() {
             run.verdict(topics.into_iter())
         } else if self.is_cut {
             Verdict::consistent(Some(disks::ASSUMPTION))
-        } else if (has_any || has_coordinators) && disks::are_dead(fs) {
-            disks::verdict(fs, &topics, &|topic| self.has_transactions[topic])
+        } else if (has_any || has_coordinators) && disks::are_dead(opened) {
+            disks::verdict(opened, &topics, &|topic| self.has_transactions[topic])
         } else if has_any {
             Verdict::unknown(
                 "the source is running. Stop its applications before the last attempt, or use a backup",

@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::client::{ClientError, Cluster, ConfigChanges, GrantedTopic, Intent, WantedTopic};
-use crate::fs::options::topic_configs::CLEANUP_POLICY;
 use crate::jobs::refused_configs::is_refusal;
+use crate::opened::options::topic_configs::CLEANUP_POLICY;
 use crate::threads::side_by_side::Crew;
 
 /// Its threads mostly wait for one shared request.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::client::ConfigChanges;
-use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::cleanup::Cleanup;
+use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::units::PartitionId;
 
 pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";

@@ -8,7 +8,7 @@ use super::configs::{
 };
 use super::findings::Scans;
 use super::plan::{Restore, TopicPlan};
-use crate::fs::options::topic_configs::CLEANUP_POLICY;
+use crate::opened::options::topic_configs::CLEANUP_POLICY;
 use crate::write::append::config::LogConfig;
 use crate::write::append::now;
 

@@ -12,7 +12,6 @@ use super::fillers::Fillers;
 use crate::client::Acl;
 use crate::decode::places::Places;
 use crate::decode::{Conflict, NewIds, UsedIds};
-use crate::fs::mounted::Fs;
 use crate::jobs::copy::offset_map::OffsetMap;
 use crate::jobs::copy::source::Source;
 use crate::jobs::copy::state::{State, StateFile};
@@ -23,6 +22,7 @@ use crate::jobs::shard::Shard;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::Commits;
 use crate::log::notes::Description;
+use crate::opened::source::OpenedSource;
 use crate::reader::plan::count;
 use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
@@ -66,13 +66,13 @@ pub(crate) enum Stage {
 
 /// The two sides of a restore.
 pub(crate) struct Restore<'a> {
-    pub(super) source: Arc<Fs>,
+    pub(super) source: Arc<OpenedSource>,
     pub(super) destination: &'a Destination<'a>,
     pub(super) remote: &'a RemoteCluster,
     /// Changes nothing.
     pub(super) validator: Admin<'a>,
     /// The destination as a source, for its groups and its schemas.
-    pub(super) present: Arc<Fs>,
+    pub(super) present: Arc<OpenedSource>,
     pub(super) source_places: Arc<Places>,
     pub(super) present_places: Arc<Places>,
     pub(super) request: &'a Request,

@@ -14,7 +14,6 @@ use super::moved_files::moved_offsets;
 use super::plan::{Candidate, Plan, Remarks, Request, Restore, Stage, TopicPlan};
 use super::survey::Lane;
 use crate::client::Intent;
-use crate::fs::mounted::Fs;
 use crate::jobs::copy::source::Source;
 use crate::jobs::descriptions::describe;
 use crate::jobs::destination::{Destination, check_topic};
@@ -22,12 +21,14 @@ use crate::jobs::observer::Observer;
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::Commits;
+use crate::opened::hints;
+use crate::opened::source::OpenedSource;
 use crate::reader::bounds::TopicBounds;
 use crate::units::Offset;
 
 impl<'a> Restore<'a> {
     pub(crate) fn new(
-        source: Arc<Fs>,
+        source: Arc<OpenedSource>,
         destination: &'a Destination<'a>,
         request: &'a Request,
         observer: Observer<'a>,
@@ -36,9 +37,9 @@ impl<'a> Restore<'a> {
             "a restore writes to a live cluster; `topicfs copy` and `salvage` write to directories",
         )?;
         let present = destination.open_for_reading()?;
-        let [mut source_places, present_places] = [&source, &present].map(|fs| {
-            let places = fs.options.schema_places(&fs.source);
-            places.topic.notice(&fs.source.tree());
+        let [mut source_places, present_places] = [&source, &present].map(|opened| {
+            let places = opened.options.schema_places(&opened.source);
+            places.topic.notice(&opened.source.tree());
             places
         });
         source_places.leave_registry_to(&present_places);
@@ -149,7 +150,7 @@ impl<'a> Restore<'a> {
         remarks.faults.extend(
             tree.listing_gaps(&|topic| self.request.selection.has(topic)).iter().map(ToString::to_string),
         );
-        let descriptions = describe(&self.source, &names);
+        let descriptions = describe(self.source.lend(), &names);
         descriptions.failure.map_or(Ok(()), Err).context("the source's configurations")?;
         let sources = names.iter().map(|old| self.topic_source(old)).collect::<Result<Vec<_>, _>>()?;
         let new_names = Vec::from_iter(names.iter().map(|old| self.new_name(old)));
@@ -173,7 +174,7 @@ impl<'a> Restore<'a> {
     fn choose_topics<'b>(&self, mut names: Vec<&'b str>) -> anyhow::Result<Vec<&'b str>> {
         let Request { selection, renames, .. } = self.request;
         if let Some(name) = selection.unmatched(&names).first() {
-            bail!(self.source.absence(name, "the source has no such topic"));
+            bail!(hints::absence(self.source.lend(), name, "the source has no such topic"));
         }
         selection.abandoned_in(&self.source.source).for_each(|text| self.observer.warn(text));
         names.retain(|name| selection.has(name));

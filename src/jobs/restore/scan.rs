@@ -12,14 +12,14 @@ use super::plan::{Remarks, Restore, TopicPlan};
 use super::survey::Lane;
 use crate::format::batch::Codec;
 use crate::format::uuid::Uuid;
-use crate::fs::options::topic_configs::TopicConfigs;
-use crate::fs::options::topic_options::TopicChoices;
 use crate::jobs::copy::packing::payload_bytes;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::{Layer, TopicInCluster};
 use crate::log::transactions::TransactionOutcomes;
+use crate::opened::options::topic_configs::TopicConfigs;
+use crate::opened::options::topic_options::TopicChoices;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, count};
 use crate::reader::rounds::{self, Receiver};
@@ -91,7 +91,7 @@ impl Restore<'_> {
         let mut results = Results { all: vec![Default::default(); parts.len()], observer: self.observer };
         let lanes =
             parts.iter().map(|(lane, _)| (rules[lane.topic], lane.plan.snapshot.transactions().cloned()));
-        rounds::read(&self.source, &Scanning(lanes.collect()), pieces, &mut results)?;
+        rounds::read(self.source.lend(), &Scanning(lanes.collect()), pieces, &mut results)?;
         Ok(results.all)
     }
 

@@ -15,11 +15,11 @@ use super::plan::{Candidate, Remarks, Restore, TopicPlan};
 use crate::client::{
     ClientError, Config, ConfigChanges, ConfigSource, ErrorKind, Intent, Topic, WantedTopic,
 };
-use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::copy::topic::is_source;
 use crate::jobs::descriptions::chosen_configs;
 use crate::log::backup::topics::Commits;
 use crate::log::notes::MIN_INSYNC_REPLICAS;
+use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::units::PartitionId;
 
 /// A controller refuses a request that makes more than 10,000 records of metadata.

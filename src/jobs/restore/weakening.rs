@@ -3,10 +3,10 @@
 use super::configs::{MAX_MESSAGE_BYTES, TIMESTAMP_TYPE, Target};
 use super::plan::{Restore, TopicPlan};
 use crate::client::Config;
-use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::cleanup::Cleanup;
 use crate::jobs::selection::some_of;
 use crate::log::notes::{MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION};
+use crate::opened::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 
 /// The settings for which a lower value is weaker.
 const MINIMUMS: [&str; 4] =

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use super::split::Split;
 use super::watch::warn_of_compaction;
-use crate::fs::mounted::Fs;
-use crate::fs::options::topic_configs::CLEANUP_POLICY;
 use crate::jobs::continuity::{batch_before, topic_id};
 use crate::jobs::descriptions::describe;
 use crate::log::LogError;
+use crate::opened::options::topic_configs::CLEANUP_POLICY;
+use crate::opened::source::Opened;
 use crate::reader::plan::{self, Plan};
 use crate::reader::stretch;
 use crate::units::Offset;
@@ -27,7 +27,7 @@ const USUAL_OFFSET_BYTES: f64 = 1024.0;
 
 /// `wholes` has a split for each plan.
 pub(super) fn divide(
-    fs: &Fs,
+    opened: Opened<'_>,
     plans: &[Plan],
     wholes: Vec<Split>,
     size: u64,
@@ -36,7 +36,7 @@ pub(super) fn divide(
     let topics = Vec::from_iter(plans.chunk_by(|one, next| topic_of(one) == topic_of(next)));
     let samples = topics.iter().filter_map(|plans| sample_of(plans));
     let offset_bytes = at_each(samples, bytes_per_offset)?;
-    let compacted = find_compacted(fs, &topics)?;
+    let compacted = find_compacted(opened, &topics)?;
     let ends = plans.iter().map(|plan| (plan.snapshot.view(), plan.offsets.end.plus(-1)..plan.offsets.end));
     let last_batches = at_each(ends, |snapshot, offsets| batch_before(snapshot, offsets.end))?;
     let sized = topics
@@ -46,7 +46,7 @@ pub(super) fn divide(
     compacted.iter().for_each(|topic| warn_of_compaction(topic));
     for (((plan, offset_bytes), last_batch), mut split) in sized.zip(last_batches).zip(wholes) {
         split.is_compacted = compacted.contains(topic_of(plan));
-        split.topic_id = topic_id(fs, &plan.snapshot.partition);
+        split.topic_id = topic_id(opened, &plan.snapshot.partition);
         split.leader_epoch = last_batch.and_then(|last| last.leader_epoch);
         let offsets = plan::count(&plan.offsets);
         let count = ((offsets as f64 * offset_bytes / size as f64).round() as u64).clamp(1, offsets);
@@ -61,12 +61,12 @@ pub(super) fn divide(
 }
 
 /// A user with READ alone can't see the configuration. Then the oldest records show whether the cleaner has worked.
-fn find_compacted<'a>(fs: &Fs, topics: &[&'a [Plan]]) -> Result<BTreeSet<&'a str>, ViewError> {
+fn find_compacted<'a>(opened: Opened<'_>, topics: &[&'a [Plan]]) -> Result<BTreeSet<&'a str>, ViewError> {
     let mut compacted = BTreeSet::new();
     let mut unknown = Vec::new();
     let plans = Vec::from_iter(topics.iter().filter_map(|plans| longest(plans)));
     let names = Vec::from_iter(plans.iter().map(|plan| topic_of(plan)));
-    for (plan, description) in plans.into_iter().zip(describe(fs, &names).all) {
+    for (plan, description) in plans.into_iter().zip(describe(opened, &names).all) {
         match description.configs.as_ref().and_then(|configs| configs.get(CLEANUP_POLICY)) {
             Some(policy) => compacted.extend(policy.contains("compact").then(|| topic_of(plan))),
             None => unknown.push(plan),

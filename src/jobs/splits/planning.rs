@@ -8,13 +8,13 @@ use super::of_files::Divided;
 use super::split::Split;
 use super::watch::report;
 use super::{of_cluster, of_files};
-use crate::fs::mounted::Fs;
 use crate::jobs::continuity::source_identity;
 use crate::jobs::faults::Faults;
 use crate::jobs::status::Reading;
 use crate::log::LogError;
 use crate::log::gap::Gap;
 use crate::log::transactions;
+use crate::opened::source::Opened;
 use crate::reader::bounds::Bounds;
 use crate::reader::names::Names;
 use crate::reader::plan::{self, Plan, Wanted};
@@ -33,32 +33,32 @@ pub(crate) struct Request<'a> {
 
 /// Gives each split to `sink`, in the order of the partitions and offsets. Returns whether there was no fault.
 pub(crate) fn plan(
-    fs: &Fs,
+    opened: Opened<'_>,
     request: &Request<'_>,
     sink: &mut (dyn FnMut(&Split) -> io::Result<()> + Send),
 ) -> anyhow::Result<bool> {
-    fs.source.begin_scan();
-    let mut names = Names::new(fs, request.names)?;
-    let views = fs.views_of_all(names.take_new(fs).iter().map(|selected| &*selected.partition))?;
+    opened.source.begin_scan();
+    let mut names = Names::new(opened, request.names)?;
+    let views = opened.views_of_all(names.take_new(opened).iter().map(|selected| &*selected.partition))?;
     let mut faults = Faults::new(Reading::Program, request.on_fault);
     match views.first() {
-        Some(view) => faults.add_gaps(view, &names.gaps(fs)),
-        None => names.gaps(fs).iter().for_each(|gap| faults.add(gap.to_string())),
+        Some(view) => faults.add_gaps(view, &names.gaps(opened)),
+        None => names.gaps(opened).iter().for_each(|gap| faults.add(gap.to_string())),
     }
     let mut all = Vec::new();
     let mut indexed = HashSet::new();
     let of_view = |view: &Arc<PartitionView>| {
-        let wanted = wanted(fs, request.bounds, view.clone())?;
+        let wanted = wanted(opened, request.bounds, view.clone())?;
         anyhow::Ok((trust_indexes(&wanted)?, wanted))
     };
-    rounds::crew(fs, views.len()).each(&views, of_view, |result| {
+    rounds::crew(opened, views.len()).each(&views, of_view, |result| {
         let (is_indexed, wanted) = result?;
         indexed.extend(is_indexed.then(|| wanted.view.partition.name.clone()));
         all.push(wanted);
         anyhow::Ok(())
     })?;
     let mut plans = Vec::new();
-    for plan in plan::plan(fs, &all) {
+    for plan in plan::plan(opened, &all) {
         let Ok(plan) = plan.inspect_err(|gap| faults.add(gap.to_string())) else { continue };
         faults.add_gaps(&plan.snapshot, &plan.gaps);
         if !plan.offsets.is_empty() {
@@ -66,30 +66,30 @@ pub(crate) fn plan(
             plans.push(plan);
         }
     }
-    let source = source_identity(fs);
+    let source = source_identity(opened);
     let topics = BTreeSet::from_iter(plans.iter().map(|plan| &plan.snapshot.partition.name.topic));
-    let of_topic = |topic: &String| Ok((topic.clone(), fs.of_topic(topic).schemas.latest_ids()?));
+    let of_topic = |topic: &String| Ok((topic.clone(), opened.of_topic(topic).schemas.latest_ids()?));
     let latest_ids: HashMap<_, _> =
         topics.into_iter().map(of_topic).collect::<Result<_, String>>().map_err(anyhow::Error::msg)?;
     let whole_of = |plan: &Plan| {
-        let mut whole = Split::of(fs, source.clone(), plan);
+        let mut whole = Split::of(opened, source.clone(), plan);
         whole.latest_ids.clone_from(&latest_ids[&plan.snapshot.partition.name.topic]);
         whole.is_indexed = indexed.contains(&plan.snapshot.partition.name);
         whole
     };
     let wholes = Vec::from_iter(plans.iter().map(whole_of));
-    if fs.source.on_demand().is_some() {
-        of_cluster::divide(fs, &plans, wholes, request.size, sink)?;
+    if opened.source.on_demand().is_some() {
+        of_cluster::divide(opened, &plans, wholes, request.size, sink)?;
     } else {
-        divide_files(fs, plans, wholes, request.size, &mut faults, sink)?;
+        divide_files(opened, plans, wholes, request.size, &mut faults, sink)?;
     }
     Ok(faults.finish())
 }
 
-fn wanted(fs: &Fs, bounds: &Bounds, view: Arc<PartitionView>) -> anyhow::Result<Wanted> {
+fn wanted(opened: Opened<'_>, bounds: &Bounds, view: Arc<PartitionView>) -> anyhow::Result<Wanted> {
     let name = &view.partition.name;
-    let [from, to] = bounds.in_topic(&fs.options, &name.topic)?.of(name);
-    let isolation = fs.of_topic(&name.topic).options.isolation;
+    let [from, to] = bounds.in_topic(&opened.options, &name.topic)?.of(name);
+    let isolation = opened.of_topic(&name.topic).options.isolation;
     Ok(Wanted { from, to, ..Wanted::all(view, isolation) })
 }
 
@@ -107,15 +107,15 @@ fn trust_indexes(Wanted { view, isolation, .. }: &Wanted) -> Result<bool, LogErr
 
 /// `wholes` has a split for each plan. The partitions are divided side by side, since each may wait for producer snapshots.
 fn divide_files(
-    fs: &Fs,
+    opened: Opened<'_>,
     plans: Vec<Plan>,
     wholes: Vec<Split>,
     size: u64,
     faults: &mut Faults<'_>,
     sink: &mut (dyn FnMut(&Split) -> io::Result<()> + Send),
 ) -> anyhow::Result<()> {
-    let schemas = fs.source.schema_files(&fs.options.schemas_topic)?;
-    let crew = rounds::crew(fs, plans.len());
+    let schemas = opened.source.schema_files(&opened.options.schemas_topic)?;
+    let crew = rounds::crew(opened, plans.len());
     let mut partitions = plans.into_iter().zip(wholes);
     let divide = |(): &mut (), (plan, mut whole): (Plan, Split)| {
         whole.schemas.clone_from(&schemas);

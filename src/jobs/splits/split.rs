@@ -9,11 +9,11 @@ use crate::catalog::Catalog;
 use crate::catalog::excerpts::SchemaFiles;
 use crate::config::Config;
 use crate::decode::LatestIds;
-use crate::fs::mounted::Fs;
 use crate::jobs::continuity::{source_identity, topic_id};
 use crate::jobs::observer::path_of;
 use crate::log::source::excerpt::Excerpt;
 use crate::log::transactions::{Aborted, TransactionOutcomes};
+use crate::opened::source::{Opened, OpenedSource};
 use crate::reader::opening;
 use crate::reader::plan::Plan;
 use crate::units::{LeaderEpoch, Offset, PartitionId, ProducerId, TopicPartition};
@@ -74,12 +74,12 @@ impl Split {
     }
 
     /// Returns a split with all planned offsets, and without their place.
-    pub(super) fn of(fs: &Fs, source: String, plan: &Plan) -> Self {
+    pub(super) fn of(opened: Opened<'_>, source: String, plan: &Plan) -> Self {
         let TopicPartition { topic, partition } = plan.snapshot.partition.name.clone();
         Self {
             topicfs_split: VERSION,
             source,
-            committed: fs.of_topic(&topic).options.isolation == Isolation::ReadCommitted,
+            committed: opened.of_topic(&topic).options.isolation == Isolation::ReadCommitted,
             topic,
             partition,
             from: plan.offsets.start,
@@ -116,36 +116,41 @@ impl Split {
     }
 
     /// Opens SOURCE without the cache. Of files, it has only those of the split.
-    pub(crate) fn open(&self, source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
-        let fs = match &self.files {
+    pub(crate) fn open(&self, source: &str, config: &Config) -> anyhow::Result<OpenedSource> {
+        let opened = match &self.files {
             Some(files) => opening::open_excerpt(config, |options, access| {
                 let excerpt = (self.name(), files.clone());
                 Catalog::of_excerpt(source, excerpt, self.schemas.clone(), options.of_source(), access)
             })?,
             None => opening::open_uncached(source, config)?,
         };
-        let named = source_identity(&fs);
+        let named = source_identity(opened.lend());
         ensure!(named == self.source, "the split was planned for {}, not for {named}", self.source);
         ensure!(
-            self.committed || fs.of_topic(&self.topic).options.isolation == Isolation::ReadUncommitted,
+            self.committed
+                || opened.lend().of_topic(&self.topic).options.isolation == Isolation::ReadUncommitted,
             "the split was planned without --committed, so it doesn't know the transactions"
         );
         if self.committed && self.files.is_some() {
             let outcomes =
                 Arc::new(TransactionOutcomes::all_ended().with_aborted(self.aborted.iter().copied()));
-            fs.views_of(&self.topic)?.iter().for_each(|view| view.assume_transactions(outcomes.clone()));
+            opened
+                .lend()
+                .views_of(&self.topic)?
+                .iter()
+                .for_each(|view| view.assume_transactions(outcomes.clone()));
         }
-        fs.of_topic(&self.topic).schemas.adopt_latest_ids(&self.latest_ids);
-        Ok(fs)
+        opened.lend().of_topic(&self.topic).schemas.adopt_latest_ids(&self.latest_ids);
+        Ok(opened)
     }
 
     /// Fails unless a plan has the split's records. Files report their changes when they are opened.
-    pub(in crate::jobs) fn check(&self, fs: &Fs, plan: &Plan) -> anyhow::Result<()> {
+    pub(in crate::jobs) fn check(&self, opened: Opened<'_>, plan: &Plan) -> anyhow::Result<()> {
         let name = path_of(&self.name());
         let Self { from, to, .. } = *self;
         let partition = &plan.snapshot.partition;
         ensure!(
-            self.topic_id.is_none() || self.topic_id == topic_id(fs, partition),
+            self.topic_id.is_none() || self.topic_id == topic_id(opened, partition),
             "{name}: the topic was deleted and created again since the split was planned"
         );
         ensure!(

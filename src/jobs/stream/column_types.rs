@@ -10,15 +10,15 @@ use anyhow::{anyhow, bail, ensure};
 use super::lanes::{Lane, Lanes};
 use super::request::Request;
 use crate::decode::{ColumnSchemas, ColumnType, Part, Subject};
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::path_of;
 use crate::log::LogError;
+use crate::opened::source::Opened;
+use crate::query::columns::Types;
+use crate::query::condition::Condition;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::{InBatch, Order, Work};
-use crate::view::columns::Types;
-use crate::view::condition::Condition;
 use crate::view::records::visible::BatchDamage;
 use crate::view::scope::Isolation;
 
@@ -40,7 +40,12 @@ struct Search<'a> {
 struct Found<'a>(BTreeMap<&'a str, (&'a [Subject; 2], [ColumnSchemas; 2])>);
 
 /// Returns `given` with a type for each part that has none.
-pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Types) -> anyhow::Result<Types> {
+pub(crate) fn find(
+    opened: Opened<'_>,
+    request: &Request<'_>,
+    lanes: &Lanes,
+    mut given: Types,
+) -> anyhow::Result<Types> {
     let parts = &Vec::from_iter(Part::BOTH.into_iter().filter(|part| given.of(*part).is_none()));
     if parts.is_empty() {
         return Ok(given);
@@ -48,14 +53,14 @@ pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Typ
     let Lanes { all: lanes, failures } = lanes;
     ensure!(failures.is_empty(), "{}", failures.join("; "));
     let search = Search { lanes, parts, condition: request.condition, subjects: &subjects_of(lanes) };
-    let found = search.run(fs, plans_of(fs, request, lanes)?)?;
+    let found = search.run(opened, plans_of(opened, request, lanes)?)?;
     parts.iter().try_for_each(|part| found.set_type(*part, &mut given))?;
     for (topic, (subjects, used)) in &found.0 {
         for (subject, used) in subjects.iter().zip(used) {
             subject.warn_of_failure(used);
             used.check_versions(subject, &given);
         }
-        let ids = fs.of_topic(topic).schemas.latest_ids().map_err(anyhow::Error::msg)?;
+        let ids = opened.of_topic(topic).schemas.latest_ids().map_err(anyhow::Error::msg)?;
         given.latest_ids.extend((!ids.is_empty()).then(|| ((*topic).to_owned(), ids)));
     }
     // Without a schema, a column would be text.
@@ -79,22 +84,22 @@ fn subjects_of(lanes: &[Lane]) -> BTreeMap<&str, [Subject; 2]> {
 }
 
 /// Aborted records count too, since the search for them may download a whole log.
-fn plans_of(fs: &Fs, request: &Request<'_>, lanes: &[Lane]) -> anyhow::Result<Vec<Plan>> {
+fn plans_of(opened: Opened<'_>, request: &Request<'_>, lanes: &[Lane]) -> anyhow::Result<Vec<Plan>> {
     let wanted =
-        |lane: &Lane| Ok(Wanted { isolation: Isolation::ReadUncommitted, ..lane.wanted(fs, request)? });
-    let plans = plan::plan(fs, &lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?);
+        |lane: &Lane| Ok(Wanted { isolation: Isolation::ReadUncommitted, ..lane.wanted(opened, request)? });
+    let plans = plan::plan(opened, &lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?);
     let mut plans = plans.into_iter().collect::<Result<Vec<_>, _>>().map_err(|gap| anyhow!("{gap}"))?;
     plans.iter_mut().zip(lanes).for_each(|(plan, lane)| lane.narrow(plan));
     Ok(plans)
 }
 
 impl<'a> Search<'a> {
-    fn run(&self, fs: &Fs, plans: Vec<Plan>) -> anyhow::Result<Found<'a>> {
+    fn run(&self, opened: Opened<'_>, plans: Vec<Plan>) -> anyhow::Result<Found<'a>> {
         let offsets = plans.iter().map(|plan| plan::count(&plan.offsets)).fold(0, u64::saturating_add);
-        let is_far =
-            fs.source.has_far_files() || plans.iter().any(|plan| plan.snapshot.partition.makes_segments());
+        let is_far = opened.source.has_far_files()
+            || plans.iter().any(|plan| plan.snapshot.partition.makes_segments());
         if is_far || offsets > CHEAP_OFFSETS {
-            let probed = self.read(fs, &Condition::default(), self.probes(&plans))?;
+            let probed = self.read(opened, &Condition::default(), self.probes(&plans))?;
             if self
                 .parts
                 .iter()
@@ -109,7 +114,7 @@ impl<'a> Search<'a> {
             );
         }
         self.read(
-            fs,
+            opened,
             self.condition,
             plans.into_iter().enumerate().filter_map(|(lane, plan)| plan.into_piece(lane)).collect(),
         )
@@ -131,10 +136,15 @@ impl<'a> Search<'a> {
         probes
     }
 
-    fn read(&self, fs: &Fs, condition: &Condition, pieces: Vec<Piece>) -> anyhow::Result<Found<'a>> {
+    fn read(
+        &self,
+        opened: Opened<'_>,
+        condition: &Condition,
+        pieces: Vec<Piece>,
+    ) -> anyhow::Result<Found<'a>> {
         let topics = self.subjects.iter().map(|(topic, subjects)| (*topic, (subjects, Default::default())));
         let mut found = Found(topics.collect());
-        rounds::read(fs, &Search { condition, ..*self }, pieces, &mut found)?;
+        rounds::read(opened, &Search { condition, ..*self }, pieces, &mut found)?;
         Ok(found)
     }
 }

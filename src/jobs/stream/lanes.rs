@@ -1,18 +1,18 @@
 //! The partitions of a stream's files, and the offsets that are wanted of each.
 
 use super::request::{Request, Start};
-use crate::fs::error::FsError;
-use crate::fs::mounted::Fs;
-use crate::fs::names::walk::ExistingPath;
+use crate::opened::selected::SelectedFile;
+use crate::opened::source::Opened;
 use crate::reader::bounds::Bound;
 use crate::reader::piece::NO_END;
 use crate::reader::plan::{Few, Plan, Wanted};
 use crate::units::{PartitionId, Period};
+use crate::view::error::ViewError;
 use crate::view::find::passing::{Filter, Passing};
 use crate::view::find::table::Rows;
 use crate::view::formats::format::Format;
 
-/// The partitions of all files. They are taken before any record is read, since reading a cluster outdates the nodes of its files.
+/// The partitions of all files.
 #[derive(Default)]
 pub(crate) struct Lanes {
     pub(super) all: Vec<Lane>,
@@ -36,31 +36,33 @@ pub(super) struct Section {
 
 impl Lanes {
     /// This scans the log of each table.
-    pub(crate) fn of(fs: &Fs, files: &[ExistingPath]) -> Self {
-        Self::scanning(fs, files, |_| true)
+    pub(crate) fn of(files: &[SelectedFile]) -> Self {
+        Self::scanning(files, |_| true)
     }
 
     /// Like [`Self::of`]. But if all records are read in one go, the tables of a live cluster are scanned on the way.
-    pub(crate) fn of_request(fs: &Fs, request: &Request<'_>) -> Self {
+    pub(crate) fn of_request(request: &Request<'_>) -> Self {
         let reads_all = matches!(request.start, Start::After(_)) && request.limit == u64::MAX;
-        Self::scanning(fs, request.files, |rows| !(reads_all && rows.can_wait()))
+        Self::scanning(request.files, |rows| !(reads_all && rows.can_wait()))
     }
 
-    fn scanning(fs: &Fs, files: &[ExistingPath], is_due: impl Fn(&Rows) -> bool) -> Self {
-        let of_files = Vec::from_iter(files.iter().map(|found| fs.records_in(&found.node)));
+    fn scanning(files: &[SelectedFile], is_due: impl Fn(&Rows) -> bool) -> Self {
         let mut lanes = Self::default();
-        for (file, (found, partitions)) in files.iter().zip(of_files).enumerate() {
-            let lane = |records| Lane { file, records, format: format_of(found) };
-            match partitions.and_then(|partitions| prepared(partitions, &is_due)) {
-                Ok(partitions) => lanes.all.extend(partitions.into_iter().map(lane)),
-                Err(error) => lanes.failures.push(format!("{}: {error}", found.path)),
+        for (file, SelectedFile { path, format, partitions, .. }) in files.iter().enumerate() {
+            let scanned =
+                |partitions| prepared(partitions, &is_due).map_err(|error| format!("{path}: {error}"));
+            match partitions.clone().and_then(scanned) {
+                Ok(all) => {
+                    lanes.all.extend(all.into_iter().map(|records| Lane { file, records, format: *format }))
+                }
+                Err(message) => lanes.failures.push(message),
             }
         }
         lanes
     }
 }
 
-fn prepared(partitions: Vec<Passing>, is_due: impl Fn(&Rows) -> bool) -> Result<Vec<Passing>, FsError> {
+fn prepared(partitions: Vec<Passing>, is_due: impl Fn(&Rows) -> bool) -> Result<Vec<Passing>, ViewError> {
     // The last partition of a table has all of them scanned together.
     for records in partitions.iter().rev() {
         match &records.filter {
@@ -72,10 +74,6 @@ fn prepared(partitions: Vec<Passing>, is_due: impl Fn(&Rows) -> bool) -> Result<
         }
     }
     Ok(partitions)
-}
-
-pub(super) fn format_of(file: &ExistingPath) -> Format {
-    file.node.shown(file.node.format().unwrap_or(Format::Text))
 }
 
 impl Lane {
@@ -91,21 +89,21 @@ impl Lane {
         }
     }
 
-    pub(super) fn wanted(&self, fs: &Fs, request: &Request<'_>) -> anyhow::Result<Wanted> {
+    pub(super) fn wanted(&self, opened: Opened<'_>, request: &Request<'_>) -> anyhow::Result<Wanted> {
         let Passing { view, isolation, filter, range } = &self.records;
         let name = &view.partition.name;
-        let [from, to] = request.bounds.in_topic(&fs.options, &name.topic)?.of(name);
+        let [from, to] = request.bounds.in_topic(&opened.options, &name.topic)?.of(name);
         let of_file = match filter {
             Filter::Period(period) if period.from > Period::ALL.from => Some(Bound::Time(period.from)),
             // A lost first segment concerns a file that begins with the log.
             Filter::Everything
-                if !request.files[self.file].node.is_log() && range.start > view.partition.log_start()? =>
+                if !request.files[self.file].is_log && range.start > view.partition.log_start()? =>
             {
                 Some(Bound::Offset(range.start))
             }
             _ => None,
         };
-        let takes_all = request.condition.takes_all() && request.files[self.file].node.is_log();
+        let takes_all = request.condition.takes_all() && request.files[self.file].is_log;
         let few = match request.start {
             _ if !takes_all || request.follows => None,
             Start::After(0) => (request.limit < u64::MAX).then_some(Few::First(request.limit)),

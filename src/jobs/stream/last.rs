@@ -12,8 +12,8 @@ use indicatif::HumanBytes;
 
 use super::rendering::{BEFORE_ALL, Rendered, Rendering};
 use super::verdict::Verdict;
-use crate::fs::mounted::Fs;
 use crate::log::gap::Gap;
+use crate::opened::source::Opened;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::Plan;
 use crate::reader::rounds::{self, Receiver};
@@ -62,7 +62,7 @@ struct Window {
 
 /// Moves the start of each plan, so that each file has at most `count` chosen records. Returns a message if the search was cut short.
 pub(super) fn narrow(
-    fs: &Fs,
+    opened: Opened<'_>,
     work: &Rendering<'_>,
     verdict: &mut Verdict<'_>,
     plans: &mut [Result<Plan, Gap>],
@@ -79,10 +79,10 @@ pub(super) fn narrow(
         found: BTreeMap::new(),
         read_bytes: 0,
     };
-    let shortfall = search.run(fs, plans, reach);
+    let shortfall = search.run(opened, plans, reach);
     // The search near the end is that of a follower, which gets all later records anyway.
     if reach == Reach::WholeLogs {
-        search.add_later_records(fs, plans);
+        search.add_later_records(opened, plans);
     }
     // The records are chosen now, and must not count again when they are printed.
     search.verdict.key_order = None;
@@ -104,7 +104,7 @@ impl Window {
 }
 
 impl Search<'_, '_> {
-    fn run(&mut self, fs: &Fs, plans: &[Result<Plan, Gap>], reach: Reach) -> Option<String> {
+    fn run(&mut self, opened: Opened<'_>, plans: &[Result<Plan, Gap>], reach: Reach) -> Option<String> {
         let begun = Instant::now();
         let mut len = (FIRST_OFFSETS / plans.len().max(1)).max(MIN_OFFSETS) as i64;
         let mut searched_len = 0_i64;
@@ -120,7 +120,7 @@ impl Search<'_, '_> {
             if reach == Reach::Nearby && self.is_far(begun) {
                 return Some(self.shortfall(&pieces, searched_len));
             }
-            let Ok(()) = rounds::read(fs, self.work, pieces, self);
+            let Ok(()) = rounds::read(opened, self.work, pieces, self);
             searched_len = searched_len.saturating_add(len);
             len = len.saturating_mul(GROWTH);
             if reach == Reach::Nearby {
@@ -132,7 +132,7 @@ impl Search<'_, '_> {
     }
 
     /// Searches the records that were written meanwhile, if they may have replaced older ones.
-    fn add_later_records(&mut self, fs: &Fs, plans: &mut [Result<Plan, Gap>]) {
+    fn add_later_records(&mut self, opened: Opened<'_>, plans: &mut [Result<Plan, Gap>]) {
         let later = |(lane, plan): (_, &mut Result<Plan, Gap>)| plan.as_mut().ok()?.take_later_window(lane);
         let pieces = Vec::from_iter(plans.iter_mut().enumerate().filter_map(later));
         let lanes = Vec::from_iter(pieces.iter().map(|piece| piece.lane));
@@ -142,7 +142,7 @@ impl Search<'_, '_> {
             self.windows[piece.lane] =
                 Window { newest, ..Window::new(piece.offsets().start, Timestamp(i64::MAX)) };
         }
-        let Ok(()) = rounds::read(fs, self.work, pieces, self);
+        let Ok(()) = rounds::read(opened, self.work, pieces, self);
         for lane in lanes {
             let Ok(plan) = &mut plans[lane] else { continue };
             // The old snapshot knows nothing of later transactions.

@@ -8,10 +8,10 @@ use super::lanes::Lane;
 use crate::jobs::splits::Split;
 use crate::log::LogError;
 use crate::log::transactions::events::TxnEvent;
+use crate::query::columns::{RowWriter, Types};
+use crate::query::condition::Condition;
 use crate::reader::work::{InBatch, Order, Work};
 use crate::units::{Offset, Timestamp};
-use crate::view::columns::{RowWriter, Types};
-use crate::view::condition::Condition;
 use crate::view::formats::format::Format;
 use crate::view::records::visible::{BatchDamage, Visible};
 

@@ -1,15 +1,15 @@
 //! The records that a stream has, and the form that it gives them.
 
-use crate::fs::names::walk::ExistingPath;
 use crate::jobs::splits::Split;
+use crate::opened::selected::SelectedFile;
+use crate::query::columns::Types;
+use crate::query::condition::Condition;
 use crate::reader::bounds::Bounds;
-use crate::view::columns::Types;
-use crate::view::condition::Condition;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Request<'a> {
     /// Files of records.
-    pub(crate) files: &'a [ExistingPath],
+    pub(crate) files: &'a [SelectedFile],
     pub(crate) bounds: &'a Bounds,
     pub(crate) condition: &'a Condition,
     pub(crate) start: Start,
@@ -18,7 +18,7 @@ pub(crate) struct Request<'a> {
     /// Whether the records have no text, since only their number is wanted.
     pub(crate) only_counts: bool,
     /// Returns the files that patterns match since the last call. It is called while the stream follows.
-    pub(crate) new_files: &'a (dyn Fn() -> Vec<ExistingPath> + Sync),
+    pub(crate) new_files: &'a (dyn Fn() -> Vec<SelectedFile> + Sync),
     /// Whether the files that grow are read without an end.
     pub(crate) follows: bool,
     /// With these, the output is rows for an Arrow stream.

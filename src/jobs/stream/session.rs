@@ -5,24 +5,23 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-use super::lanes::{self, Lane, Lanes};
+use super::lanes::{Lane, Lanes};
 use super::last::{self, Reach};
 use super::merge::{File, Merge, Sink};
 use super::rendering::{Rendered, Rendering, Shape};
 use super::request::{Request, Start};
 use super::tables::Tables;
 use super::verdict::Verdict;
-use crate::fs::error::FsError;
-use crate::fs::gaps;
-use crate::fs::mounted::Fs;
-use crate::fs::names::node::Node;
-use crate::fs::names::walk::ExistingPath;
-use crate::fs::narrowing;
 use crate::jobs::bookmark::{Bookmark, Step};
 use crate::jobs::faults::Faults;
 use crate::jobs::status::Reading;
 use crate::log::gap::Gap;
 use crate::log::source::on_demand::Reads;
+use crate::opened::hints;
+use crate::opened::key_partitions;
+use crate::opened::selected::SelectedFile;
+use crate::opened::source::Opened;
+use crate::opened::topic_gaps;
 use crate::reader::following::{self, Follower};
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
@@ -37,11 +36,11 @@ use crate::view::find::table;
 const WAVE_OFFSETS: u64 = 1 << 16;
 
 struct Session<'a> {
-    fs: &'a Fs,
+    opened: Opened<'a>,
     request: &'a Request<'a>,
     work: &'a Rendering<'a>,
-    /// The files of the request, and then the files that a followed pattern has matched since.
-    files: Vec<Node>,
+    /// Has an item for each file: those of the request, and then those that a followed pattern has matched since.
+    merged_topics: Vec<Option<Arc<str>>>,
     merge: Merge<'a>,
     verdict: Verdict<'a>,
     bookmark: Option<Bookmark>,
@@ -61,7 +60,7 @@ pub(crate) struct Outcome {
 }
 
 pub(crate) fn run(
-    fs: &Fs,
+    opened: Opened<'_>,
     request: &Request<'_>,
     lanes: Lanes,
     bookmark: Option<Bookmark>,
@@ -78,7 +77,7 @@ pub(crate) fn run(
     // A bookmark needs all its partitions.
     let key = condition.key().filter(|_| bookmark.is_none());
     let ruled_out = key
-        .map(|key| fs.partitions_without(key, lanes.iter().map(|lane| &lane.records.view)))
+        .map(|key| key_partitions::ruled_out(opened, key, lanes.iter().map(|lane| &lane.records.view)))
         .unwrap_or_default();
     lanes.retain(|lane| !ruled_out.contains(&lane.records.view.partition.name));
     failures.into_iter().for_each(|text| verdict.faults.add(text));
@@ -88,13 +87,12 @@ pub(crate) fn run(
     }
     // A table reads its records twice, so it needs more of the cache than a scan gets.
     if !lanes.iter().any(|lane| lane.rows().is_some()) {
-        fs.source.begin_scan();
+        opened.source.begin_scan();
     }
     // The search for the last records reads them twice. A table for a program is filled faster from large fetches.
-    let takes_one_pass =
-        matches!((files, request.start), ([file], Start::After(_)) if file.node.takes_one_pass());
+    let takes_one_pass = matches!((files, request.start), ([file], Start::After(_)) if file.takes_one_pass);
     if takes_one_pass && request.limit == u64::MAX && !request.follows && !request.is_for_program() {
-        fs.source.expect_reads(Reads::Once);
+        opened.source.expect_reads(Reads::Once);
     }
     // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
     let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section())
@@ -109,10 +107,10 @@ pub(crate) fn run(
         split,
     };
     let mut session = Session {
-        fs,
+        opened,
         request,
         work: &work,
-        files: Vec::new(),
+        merged_topics: Vec::new(),
         merge: Merge::new(sink),
         verdict,
         bookmark,
@@ -126,7 +124,7 @@ pub(crate) fn run(
     session.check_topics();
     let _step = session.begin_step(session.offsets_to_read(&pieces));
     let endless = session.catch_up(pieces)?;
-    following::follow(fs, &work, endless, &mut session)?;
+    following::follow(opened, &work, endless, &mut session)?;
     session.write_due()?;
     session.verdict.faults.flush();
     session.bookmark.as_mut().map(Bookmark::save).transpose()?;
@@ -147,7 +145,7 @@ impl Session<'_> {
         step.advising(if lanes.iter().any(|lane| lane.rows().is_some()) {
             table::ADVICE
         } else {
-            narrowing::of_search(&self.fs.options, condition, lanes.iter().map(|lane| &*lane.records.view))
+            hints::of_search(&self.opened.options, condition, lanes.iter().map(|lane| &*lane.records.view))
         })
     }
 
@@ -162,14 +160,10 @@ impl Session<'_> {
             .fold(0, u64::saturating_add)
     }
 
-    fn add_files(&mut self, files: &[ExistingPath], skip: u64) {
+    fn add_files(&mut self, files: &[SelectedFile], skip: u64) {
         for file in files {
-            self.files.push(file.node.clone());
-            self.merge.add_file(File {
-                header: lanes::format_of(file).header(),
-                skip,
-                limit: self.request.limit,
-            });
+            self.merged_topics.push(file.merged_topic.clone());
+            self.merge.add_file(File { header: file.format.header(), skip, limit: self.request.limit });
         }
     }
 
@@ -183,7 +177,7 @@ impl Session<'_> {
             self.merge.add_lane(lane.section());
             let Ok(plan) = plan.inspect_err(|gap| self.verdict.faults.add(gap.to_string())) else { continue };
             self.verdict.add_plan(&plan, &lane.records.filter)?;
-            if let Some(Err(change)) = self.request.split.map(|split| split.check(self.fs, &plan)) {
+            if let Some(Err(change)) = self.request.split.map(|split| split.check(self.opened, &plan)) {
                 self.verdict.faults.add(change.to_string());
             }
             if self.is_endless(lane) {
@@ -205,12 +199,12 @@ impl Session<'_> {
         let wanted = |lane: &Arc<Lane>| match self.has_caught_up {
             // A partition that comes later has only new records.
             true => Ok(Wanted::all(lane.records.view.clone(), lane.records.isolation)),
-            false => lane.wanted(self.fs, self.request),
+            false => lane.wanted(self.opened, self.request),
         };
         let wanted = lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?;
         let mut plans = match &mut self.bookmark {
-            Some(bookmark) => bookmark.plan(self.fs, wanted)?,
-            None => plan::plan(self.fs, &wanted),
+            Some(bookmark) => bookmark.plan(self.opened, wanted)?,
+            None => plan::plan(self.opened, &wanted),
         };
         for (plan, lane) in plans.iter_mut().zip(lanes) {
             plan.iter_mut().for_each(|plan| lane.narrow(plan));
@@ -229,7 +223,7 @@ impl Session<'_> {
             let may_read_all = reach == Reach::WholeLogs && !self.request.condition.takes_all();
             let _step = self.begin_step(if may_read_all { all } else { 0 });
             if let Some(shortfall) =
-                last::narrow(self.fs, &search, &mut self.verdict, &mut plans, count, reach)
+                last::narrow(self.opened, &search, &mut self.verdict, &mut plans, count, reach)
             {
                 (self.request.on_fault)(&shortfall);
             }
@@ -238,7 +232,7 @@ impl Session<'_> {
                 plan.gaps.extend(plan.snapshot.gaps_after(&(plan.offsets.end..plan.limit))?);
             }
         }
-        self.bookmark.as_mut().map(|bookmark| bookmark.begin(self.fs, &plans)).transpose()?;
+        self.bookmark.as_mut().map(|bookmark| bookmark.begin(self.opened, &plans)).transpose()?;
         Ok(plans)
     }
 
@@ -252,14 +246,19 @@ impl Session<'_> {
 
     /// Reports the gaps that lie in no partition.
     fn check_topics(&mut self) {
-        let call = self.fs.call();
+        let tree = self.opened.source.tree();
         for of_file in self.work.lanes.read().chunk_by(|one, next| one.file == next.file) {
             let view = &of_file[0].records.view;
-            self.verdict.faults.add_gaps(view, self.fs.source.tree().archive_gaps());
-            if let Node::OfAll(key, _) = &self.request.files[of_file[0].file].node {
-                self.verdict.faults.add_gaps(view, &gaps::of_topic(&call, &key.topic));
+            self.verdict.faults.add_gaps(view, tree.archive_gaps());
+            if let Some(topic) = &self.merged_topics[of_file[0].file] {
+                self.verdict.faults.add_gaps(view, &topic_gaps::of_topic(self.opened, &tree, topic));
             } else {
-                let beside = gaps::beside_partition(&call, &view.partition.name.topic, &view.partition.label);
+                let beside = topic_gaps::beside_partition(
+                    self.opened,
+                    &tree,
+                    &view.partition.name.topic,
+                    &view.partition.label,
+                );
                 self.verdict.faults.add_gaps(view, &beside);
             }
         }
@@ -323,11 +322,7 @@ impl Session<'_> {
                 continue;
             };
             if let Err(error) = rows.find_current() {
-                self.verdict.faults.add(format!(
-                    "{}: {}",
-                    self.request.files[lane.file].path,
-                    FsError::from(error)
-                ));
+                self.verdict.faults.add(format!("{}: {error}", self.request.files[lane.file].path));
                 self.failed_tables.insert(lane.file);
             }
         }
@@ -363,7 +358,7 @@ impl Session<'_> {
             pieces.retain(|piece| self.wants(piece.lane));
             let mut due =
                 Vec::from_iter(pieces.extract_if(.., |piece| self.merge.has_room(piece.lane, lanes)));
-            rounds::round(self.fs, &work, &mut due, self)?;
+            rounds::round(self.opened, &work, &mut due, self)?;
             for piece in due {
                 match piece.progress {
                     Progress::Open => pieces.push(piece),
@@ -391,26 +386,26 @@ impl Session<'_> {
 
     /// Returns the partitions that were added to the topic of a merged file.
     fn new_lanes_of(&self, file: usize) -> anyhow::Result<Vec<Lane>> {
-        let Node::OfAll(key, _) = &self.files[file] else { return Ok(Vec::new()) };
+        let Some(topic) = &self.merged_topics[file] else { return Ok(Vec::new()) };
         let lanes = self.work.lanes.read();
         let own = Vec::from_iter(lanes.iter().filter(|lane| lane.file == file && self.is_endless(lane)));
         let Some(first) = own.first() else { return Ok(Vec::new()) };
         let known =
             HashSet::<_>::from_iter(own.iter().map(|lane| lane.records.view.partition.name.partition));
-        let tree = self.fs.source.tree();
+        let tree = self.opened.source.tree();
         let is_new =
             |name: &TopicPartition| !known.contains(&name.partition) && !self.ruled_out.contains(name);
-        let new = tree.numbered(&key.topic).filter(|partition| is_new(&partition.name));
+        let new = tree.numbered(topic).filter(|partition| is_new(&partition.name));
         let lane = |view| {
             let records = Passing {
                 view,
-                isolation: key.isolation,
+                isolation: first.records.isolation,
                 filter: first.records.filter.clone(),
                 range: Offset(0)..NO_END,
             };
             Lane { file, records, format: first.format }
         };
-        Ok(self.fs.views_of_all(new.map(|partition| &**partition))?.into_iter().map(lane).collect())
+        Ok(self.opened.views_of_all(new.map(|partition| &**partition))?.into_iter().map(lane).collect())
     }
 }
 
@@ -444,7 +439,8 @@ impl Receiver<Rendered> for Session<'_> {
     /// A script learns of a fault only by the exit status.
     fn is_done(&self) -> bool {
         let stops = if self.bookmark.is_some() { self.has_caught_up } else { self.request.is_for_program() };
-        let is_full = self.merge.records() >= self.request.limit.saturating_mul(self.files.len() as u64);
+        let is_full =
+            self.merge.records() >= self.request.limit.saturating_mul(self.merged_topics.len() as u64);
         is_full || stops && !self.verdict.faults.is_empty()
     }
 }
@@ -453,13 +449,13 @@ impl Follower<Rendered> for Session<'_> {
     fn new_pieces(&mut self) -> anyhow::Result<Vec<Piece>> {
         self.write_due()?;
         let mut new = Vec::new();
-        for file in 0..self.files.len() {
+        for file in 0..self.merged_topics.len() {
             new.extend(self.new_lanes_of(file)?);
         }
         let files = (self.request.new_files)();
-        let Lanes { all, failures } = Lanes::of(self.fs, &files);
+        let Lanes { all, failures } = Lanes::of(&files);
         failures.into_iter().for_each(|text| self.verdict.faults.add(text));
-        new.extend(all.into_iter().map(|lane| Lane { file: self.files.len() + lane.file, ..lane }));
+        new.extend(all.into_iter().map(|lane| Lane { file: self.merged_topics.len() + lane.file, ..lane }));
         self.add_files(&files, 0);
         self.add_lanes(new)
     }

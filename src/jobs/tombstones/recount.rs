@@ -8,9 +8,9 @@ use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
+use crate::opened::source::Opened;
 use crate::reader::piece::{NO_END, Piece, Turn};
 use crate::reader::plan::{self, Wanted};
 use crate::reader::rounds::{self, Receiver};
@@ -116,19 +116,19 @@ impl Recount {
     /// Returns the doubts that remain, each as its partition and its reason. A log that can't be read again stays in doubt.
     pub(in crate::jobs) fn settle(
         &mut self,
-        fs: &Fs,
+        opened: Opened<'_>,
         observer: Observer<'_>,
     ) -> Vec<(TopicPartition, String)> {
         let doubts = Vec::from_iter(std::mem::take(&mut self.doubts).into_values());
         let wanted = doubts.iter().map(|doubt| Wanted::all(doubt.view.clone(), Isolation::ReadUncommitted));
         let mut pieces = Vec::new();
-        for (lane, plan) in plan::plan(fs, &Vec::from_iter(wanted)).into_iter().enumerate() {
+        for (lane, plan) in plan::plan(opened, &Vec::from_iter(wanted)).into_iter().enumerate() {
             let Doubt { view, tally, .. } = &doubts[lane];
             view.partition.release(Offset(0)..NO_END);
             pieces.extend(plan.ok().map(|plan| plan.window(lane, tally.offsets.clone())));
         }
         let mut counts = Counts { records: vec![0; doubts.len()], observer };
-        let Ok(()) = rounds::read(fs, &Counting, pieces, &mut counts);
+        let Ok(()) = rounds::read(opened, &Counting, pieces, &mut counts);
         let changed =
             doubts.into_iter().zip(counts.records).filter(|(doubt, now)| *now != doubt.tally.records);
         changed.map(|(doubt, _)| (doubt.view.partition.name.clone(), doubt.reason)).collect()

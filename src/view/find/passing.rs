@@ -77,7 +77,7 @@ impl Filter {
 }
 
 /// The records that pass a filter, within a range of offsets.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Passing {
     /// The partition.
     pub view: Arc<PartitionView>,

@@ -86,7 +86,7 @@ fn marks(encoding: Encoding, bytes: &[u8], formulas_as_text: bool) -> (bool, boo
 
 /// Whether a spreadsheet would evaluate a field as a formula. A number with a sign is no formula. Apostrophes before a formula don't
 /// count, so a field that has some gets one more, and appending can always remove one.
-pub(in crate::view) fn is_formula(bytes: &[u8]) -> bool {
+pub(crate) fn is_formula(bytes: &[u8]) -> bool {
     let bytes = &bytes[bytes.iter().take_while(|byte| **byte == b'\'').count()..];
     let is_number = || std::str::from_utf8(bytes).is_ok_and(|text| text.parse::<f64>().is_ok());
     match bytes.first() {

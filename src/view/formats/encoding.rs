@@ -116,7 +116,7 @@ impl Encoding {
     }
 
     /// Returns how bytes with this encoding are decoded.
-    pub(in crate::view) const fn way(self) -> Way {
+    pub(crate) const fn way(self) -> Way {
         match self {
             Self::Text | Self::Base64 | Self::Hex | Self::Json => Way::IfPossible,
             Self::Decoded => Way::WithSchema,
@@ -159,7 +159,7 @@ impl Encoding {
     }
 
     /// The reverse of [`Self::push`]. Hexadecimal digits may have either case.
-    pub(in crate::view) fn parse(self, text: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn parse(self, text: &[u8]) -> Option<Vec<u8>> {
         let nibble = |digit: u8| char::from(digit).to_digit(16).and_then(|nibble| u8::try_from(nibble).ok());
         match (self, text.as_chunks()) {
             (Self::Base64, _) => STANDARD.decode(text).ok(),

@@ -92,7 +92,7 @@ impl Renderer {
     }
 
     /// Returns a key or value as one text: decoded if that is possible, and else in its encoding. Needs the schemas of `.jsonl`.
-    pub(in crate::view) fn text_of<'a>(
+    pub(crate) fn text_of<'a>(
         &self,
         record: &Record<'a>,
         part: Part,

@@ -58,7 +58,7 @@ pub struct Renderer {
     /// Whether the numbers in the headers of dead letters are shown as numbers.
     pub(super) shows_numbers: bool,
     /// Whether `decoder` may know records that name no schema.
-    pub(in crate::view) decodes_unframed: bool,
+    pub(crate) decodes_unframed: bool,
     /// Set when `decoder` is first called.
     decoder_called: OnceLock<()>,
     /// Whether text formats show decoded keys or values. It is checked for each record.
@@ -116,7 +116,7 @@ impl Renderer {
     }
 
     /// Returns the decoder, unless the topic is one of Kafka's internal topics.
-    pub(in crate::view) fn schema_decoder(&self) -> Option<&SchemaDecoder> {
+    pub(crate) fn schema_decoder(&self) -> Option<&SchemaDecoder> {
         self.schema_decoder.as_deref()
     }
 
@@ -176,12 +176,7 @@ impl Renderer {
     }
 
     /// Calls the decoder. All formats do it here.
-    pub(in crate::view) fn decode(
-        &self,
-        record: &Record<'_>,
-        part: Part,
-        out: &mut Vec<u8>,
-    ) -> Option<Decoded<'_>> {
+    pub(crate) fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
         self.decoder_called.get_or_init(|| ());
         self.decoder.as_ref()?.decode(record, part, out)
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::format::checkpoint::EpochEntry;
 use crate::format::record::Record;
+use crate::input::writer::{LineWriter, WriteError};
 use crate::log::segment::Segment;
 use crate::log::segment::times::Times;
 use crate::log::transactions::TransactionOutcomes;
@@ -21,7 +22,6 @@ use crate::view::find::keys::{KeyRange, SearchedKey};
 use crate::view::formats::format::Format;
 use crate::view::formats::record_json::RecordPlace;
 use crate::view::formats::renderer::Renderer;
-use crate::view::lines::writer::{LineWriter, WriteError};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;

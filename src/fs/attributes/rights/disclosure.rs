@@ -10,9 +10,9 @@ use super::permissions::{has_no_reader_beyond, lets_all_read};
 use crate::format::uuid::Uuid;
 use crate::fs::attributes::rights::{Origin, Rights};
 use crate::fs::call::Call;
-use crate::fs::metadata;
-use crate::fs::options::Access;
 use crate::log::metadata::Layer;
+use crate::opened::metadata;
+use crate::opened::options::Access;
 use crate::view::reports::configs::{ConfigRow, ConfigSource};
 
 /// Whether everybody who may read `own` through the mount may also read `other`.
@@ -49,7 +49,7 @@ pub(crate) fn configs_for(
     topic: &str,
     own: &Origin,
 ) -> (Option<Uuid>, BTreeMap<String, ConfigRow>) {
-    let configs = metadata::configs_to_show(call, topic);
+    let configs = metadata::configs_to_show(call.opened, topic);
     let has_metadata = may_tell(call, rights, own, &Origin::Metadata);
     let has_all = has_metadata && may_tell(call, rights, own, &Origin::ServerProperties);
     let mut rows = configs.rows().clone();
