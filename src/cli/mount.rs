@@ -34,6 +34,7 @@ use crate::mount::sys::{self, ClosedPipe};
 use crate::mount::unmount::{self, UnmountError, UnmountMode};
 use crate::opened::source::OpenedSource;
 use crate::reader::opening;
+use crate::threads::side_by_side::Crew;
 use crate::write::append::appender::AppendError;
 use crate::write::append::remote::RemoteCluster;
 
@@ -295,6 +296,7 @@ fn until_unmounted(mounted: Mounted, reporter: Reporter) -> anyhow::Result<ExitC
 }
 
 fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>)> {
+    sys::share_arenas(Crew::of_all_processors().threads);
     let MountJob { source, mountpoint, config, team, log } = job;
     let destination = log_destination(log.file, reporter);
     let hangup = match reporter {

@@ -34,7 +34,7 @@ use crate::view::formats::record_json::iso;
 const FILLERS_PER_SECOND: u64 = 8_000_000;
 
 pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
-    sys::share_arenas();
+    sys::share_arenas(2);
     let interruption = if args.execute { Interruption::catch()? } else { Interruption::default() };
     let begun = Instant::now();
     let [(source_spec, mut source_config), (spec, config)] =

@@ -45,11 +45,13 @@ impl Fs {
                 }
                 gone.extend(fs.source.take_gone());
                 fs.views.shared.forget_segments(&mut gone);
-                drop(fs);
                 if trimmed.elapsed() >= TRIM_INTERVAL {
+                    // A shared mount is never idle, and its spare buffers grow to the largest size that any reader has needed.
+                    fs.views.shared.buffers.give_up();
                     return_free_memory();
                     trimmed = Instant::now();
                 }
+                drop(fs);
                 std::thread::sleep(IDLE);
             }
         };

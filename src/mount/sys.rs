@@ -42,12 +42,13 @@ pub(crate) fn keep_large_buffers() {
     }
 }
 
-/// Has all threads share two of glibc's arenas. Each arena keeps its freed memory, which adds up in a job with many short-lived threads.
-pub(crate) fn share_arenas() {
+/// Has all threads share so many of glibc's arenas, instead of eight for each core. Each arena keeps the free memory at its end, even
+/// after `malloc_trim`. That adds up in a process with many short-lived threads.
+pub(crate) fn share_arenas(count: usize) {
     #[cfg(target_env = "gnu")]
     // SAFETY: mallopt takes two numbers; it is called before there is a second thread.
     unsafe {
-        libc::mallopt(libc::M_ARENA_MAX, 2);
+        libc::mallopt(libc::M_ARENA_MAX, libc::c_int::try_from(count).unwrap_or(libc::c_int::MAX));
     }
 }
 
