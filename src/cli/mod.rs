@@ -92,6 +92,7 @@ mod output;
 mod own;
 mod paths;
 mod pretty;
+mod printer;
 pub mod progress;
 mod readers;
 pub mod recover;

@@ -14,15 +14,17 @@ use super::choice::{fail_at_gaps, read_committed, report_filter, watch_filter};
 use super::output::{self, Stdout};
 use super::paths::{Followed, file_to_stream, open_for, paths_to_print};
 use super::pretty::Look;
+use super::printer::FilePrinter;
 use super::status::FOUND_WRONG;
 use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::ViewName;
-use crate::fs::names::walk::ExistingPath;
+use crate::fs::names::walk::{ExistingPath, are_read_once};
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::jobs::splits::Split;
 use crate::jobs::stream::{self, Lanes, Request, Start};
+use crate::log::source::on_demand::Reads;
 use crate::mount::sys;
 use crate::query::columns::Types;
 use crate::reader::bounds::Bounds;
@@ -97,7 +99,16 @@ impl<'a> Stream<'a> {
             output::end_with_reader()?;
         }
         let followed = Mutex::new(Followed::new(&self.paths, &found));
-        let select = |files: &[ExistingPath]| Vec::from_iter(files.iter().map(|file| fs.select(file)));
+        // The search for the last records reads them twice. A table for a program is filled faster from large fetches.
+        let reads_all = matches!(self.start, Start::After(_)) && self.limit == u64::MAX && !follows;
+        if reads_all && types.is_none() && split.is_none() && are_read_once(files, &[]) {
+            fs.source.expect_reads(Reads::Once);
+        }
+        let all_files = Mutex::new(Vec::new());
+        let select = |new: &[ExistingPath]| {
+            all_files.lock().extend_from_slice(new);
+            Vec::from_iter(new.iter().map(|file| fs.select(file)))
+        };
         let request = Request {
             files: &select(files),
             bounds: &bounds,
@@ -107,6 +118,7 @@ impl<'a> Stream<'a> {
             only_counts: self.only_counts,
             new_files: &|| select(&followed.lock().take_new(&fs, print)),
             follows,
+            keeps_aborted_batches: false,
             types: None,
             split: split.as_ref(),
             on_fault: &|text| eprintln!("topicfs: {text}"),
@@ -114,7 +126,7 @@ impl<'a> Stream<'a> {
         let is_whole = match types {
             Some(types) => arrow::print(&fs, &request, bookmark, print, types)?,
             None if self.only_counts => print_count(&fs, &request)?,
-            None => self.print_text(&fs, files, &request, bookmark)?,
+            None => self.print_text(&fs, &all_files, &request, bookmark)?,
         };
         Ok(if is_whole || code != ExitCode::SUCCESS { code } else { ExitCode::from(FOUND_WRONG) })
     }
@@ -147,44 +159,30 @@ impl<'a> Stream<'a> {
         Ok((Arc::new(Fs::showing(split.open(self.source, &config)?, String::new())), bounds))
     }
 
-    /// Returns whether there was no fault.
+    /// Returns whether there was no fault. `files` also gets those that a pattern matches later.
     fn print_text(
         &self,
         fs: &Fs,
-        files: &[ExistingPath],
+        files: &Mutex<Vec<ExistingPath>>,
         request: &Request<'_>,
         bookmark: Option<Bookmark>,
     ) -> anyhow::Result<bool> {
-        let look = Look::of(self.print);
-        let mut out = look.output(&fs.options);
-        let is_one_table = self.print.is_one_table(fs.formats());
-        let paths = Mutex::new(Vec::from_iter(files.iter().map(|file| file.path.clone())));
-        let new_files = &|| {
-            let new = (request.new_files)();
-            paths.lock().extend(new.iter().map(|file| file.path.clone()));
-            new
-        };
+        let mut printer = FilePrinter::new(fs, self.print);
         let mut titled = None;
-        let mut begun_files = 0;
         let mut sink = |file: usize, bytes: &[u8]| {
-            let is_header = file == begun_files;
-            begun_files += usize::from(is_header);
-            if self.has_titles && !is_one_table {
-                print_title(&paths.lock(), file, titled.replace(file))?;
+            let files = files.lock();
+            if self.has_titles && !printer.is_one_table {
+                print_title(&files, file, titled.replace(file))?;
             }
-            if is_one_table && is_header && file > 0 { Ok(()) } else { out.write_all(bytes) }
+            printer.write_streamed(file, &files[file].node, bytes)
         };
-        let outcome = stream::run(
-            fs.opened(),
-            &Request { new_files, ..*request },
-            Lanes::of_request(request),
-            bookmark,
-            &mut sink,
-        )?;
+        let outcome = stream::run(fs.opened(), request, Lanes::of_request(request), bookmark, &mut sink)?;
         let is_judged = report_filter(request.condition);
         // A user whose filter sees fields expects them in a pipe too.
         let wants_fields = io::stdout().is_terminal() || request.condition.parts().contains(&Part::Value);
-        if let Some(hint) = files.first().filter(|_| wants_fields).and_then(|file| look.schema_hint(fs, file))
+        if wants_fields
+            && let Some(hint) =
+                files.lock().first().and_then(|file| Look::of(self.print).schema_hint(fs, file))
         {
             eprintln!("topicfs: {hint}");
         }
@@ -197,13 +195,15 @@ impl<'a> Stream<'a> {
     }
 }
 
-/// Gives all records of the files to the sink. Returns whether there was no fault.
+/// Prints all records of the files. Returns whether there was no fault.
 pub(super) fn print_whole(
     fs: &Fs,
     files: &[ExistingPath],
     print: &PrintArgs,
-    sink: stream::Sink<'_>,
+    printer: &mut FilePrinter<'_>,
 ) -> anyhow::Result<bool> {
+    printer.begin_stream();
+    let sink = &mut |file: usize, bytes: &[u8]| printer.write_streamed(file, &files[file].node, bytes);
     let request = Request {
         files: &Vec::from_iter(files.iter().map(|file| fs.select(file))),
         bounds: &Bounds::parse([None, None], &fs.options)?,
@@ -213,6 +213,7 @@ pub(super) fn print_whole(
         only_counts: false,
         new_files: &Vec::new,
         follows: false,
+        keeps_aborted_batches: true,
         types: None,
         split: None,
         on_fault: &|text| eprintln!("topicfs: {text}"),
@@ -227,11 +228,11 @@ fn print_count(fs: &Fs, request: &Request<'_>) -> anyhow::Result<bool> {
     Ok(report_filter(request.condition) && outcome.is_whole)
 }
 
-fn print_title(paths: &[String], file: usize, previous: Option<usize>) -> io::Result<()> {
-    if paths.len() == 1 || previous == Some(file) {
+fn print_title(files: &[ExistingPath], file: usize, previous: Option<usize>) -> io::Result<()> {
+    if files.len() == 1 || previous == Some(file) {
         return Ok(());
     }
-    writeln!(Stdout, "{}==> {} <==", if previous.is_some() { "\n" } else { "" }, Printable(&paths[file]))
+    writeln!(Stdout, "{}==> {} <==", if previous.is_some() { "\n" } else { "" }, Printable(&files[file].path))
 }
 
 /// Returns `orders` for `orders/all@decoded/log.jsonl`, so that a bookmark works in any format.

@@ -320,6 +320,7 @@ impl Call<'_> {
 mod tests {
     use super::*;
     use crate::fs::mounted::Fs;
+    use crate::opened::options::Options;
     use crate::storage::files::wait_until_settled;
 
     fn add_segment(partition: &Path, base: i64) {

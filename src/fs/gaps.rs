@@ -4,17 +4,16 @@ use std::ops::Range;
 
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::names::node::{
-    AT_OPENING, AllItem, AllKind, FollowStart, Item, Node, PartitionKey, RecordsKind,
-};
+use crate::fs::names::node::{AllItem, AllKind, Item, Node, PartitionKey};
+use crate::fs::names::selection::{Coverage, NodeSelection};
 use crate::log::LogError;
 use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
-use crate::log::partition::{ALL_OFFSETS, Partition};
+use crate::log::partition::ALL_OFFSETS;
 use crate::opened::time_names::Unit;
 use crate::opened::topic_gaps;
 use crate::opened::topic_gaps::AskedRange;
-use crate::units::{Offset, Period, Timestamp, TopicPartition};
+use crate::units::{Offset, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 
 /// When a file is checked.
@@ -27,22 +26,10 @@ pub(crate) enum Moment {
 }
 
 /// The offsets of one partition in a file.
-struct Share {
-    key: PartitionKey,
+struct FilePart<'a> {
+    key: &'a PartitionKey,
     offsets: Range<Offset>,
-    selects: Selects,
-}
-
-/// Which records of its offsets a file has.
-#[derive(Clone, Copy)]
-enum Selects {
-    All,
-    /// A single record or segment, which the rest of the log doesn't concern.
-    Fixed,
-    Period(Period),
-    /// All from the first record of a time on.
-    Since(Timestamp),
-    Key,
+    selection: &'a NodeSelection,
 }
 
 /// Warns of the gaps of a file. With `on_damage=error` it fails at the first fault.
@@ -87,46 +74,17 @@ pub(crate) fn compare_uploads(call: &Call<'_>, node: &Node) -> Result<bool, FsEr
         return Ok(false);
     }
     let mut has_changed = false;
-    for Share { key, mut offsets, selects } in shares(call, node) {
-        let snapshot = call.partition(&key)?;
-        if let (Selects::Period(period), true) = (selects, snapshot.is_in_far_store()?) {
+    let Some(selection) = NodeSelection::of(call, node) else { return Ok(false) };
+    let period = selection.period().filter(|_| selection.coverage != Coverage::Endless);
+    for FilePart { key, mut offsets, .. } in parts_of(&selection) {
+        let snapshot = call.partition(key)?;
+        if let (Some(period), true) = (period, snapshot.is_in_far_store()?) {
             let offset_at = |time| Ok::<_, LogError>(snapshot.first_at(time)?.unwrap_or(offsets.end));
             offsets = offset_at(period.from)?.plus(-1)..offset_at(period.to)?.next();
         }
         has_changed |= snapshot.partition.compare_uploads(offsets)?;
     }
     Ok(has_changed)
-}
-
-/// Whether a node is a table whose logs retention and the cleaner may change while it is read.
-pub(crate) fn is_changing_table(call: &Call<'_>, node: &Node) -> bool {
-    let may_change =
-        |key: &PartitionKey| call.view(key).is_ok_and(|view| view.partition.has_running_broker());
-    node.is_table() && call.partitions_in(node).iter().any(may_change)
-}
-
-/// Whether a running broker may replace the segment files of a node's logs. Its cleaner's checkpoint tells which logs are compacted.
-pub(crate) fn has_replaceable_segments(call: &Call<'_>, node: &Node) -> bool {
-    let is_cleaned =
-        |one: &Partition| !one.makes_segments() && one.is_in_use() && one.cleaned_below() > Some(Offset(0));
-    match (node.partition(), node.topic()) {
-        (Some(key), _) => call.view(key).is_ok_and(|view| is_cleaned(&view.partition)),
-        (None, topic) => topic.is_some_and(|topic| call.tree().numbered(topic).any(|one| is_cleaned(one))),
-    }
-}
-
-/// Returns the offsets that a running broker has deleted between two look-ups of a log.
-pub(crate) fn expired_between(
-    call: &Call<'_>,
-    old: &Node,
-    new: &Node,
-) -> Vec<(TopicPartition, Range<Offset>)> {
-    let expired = |(old, new): (Share, Share)| {
-        let partition = &call.view(&old.key).ok()?.partition;
-        let offsets = old.offsets.start..new.offsets.start;
-        (!offsets.is_empty() && partition.has_running_broker()).then(|| (partition.name.clone(), offsets))
-    };
-    shares(call, old).into_iter().zip(shares(call, new)).filter_map(expired).collect()
 }
 
 /// Whether a node is a file that shows records.
@@ -145,67 +103,44 @@ fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsE
         (Moment::Start, _) => Vec::new(),
         (Moment::End, _) => call.tree().archive_gaps().to_vec(),
     };
-    for share in shares(call, node) {
-        match share.gaps(call, moment) {
+    let selection = NodeSelection::of(call, node);
+    for part in selection.iter().flat_map(parts_of) {
+        match part.gaps(call, moment) {
             // An open file may outlive its partition.
             Err(error) if [libc::ENOENT, libc::ESTALE].contains(&error.errno()) => {}
             found => gaps.extend(found?),
         }
         if let Some(run) = call.source.backup().filter(|_| moment == Moment::Start) {
-            gaps.extend(share.before_run(call, node, run)?);
+            gaps.extend(part.before_run(call, node, run)?);
         }
     }
     Ok(gaps)
 }
 
-/// Returns the offsets that a file has of each partition.
-fn shares(call: &Call<'_>, node: &Node) -> Vec<Share> {
-    const NO_END: Offset = ALL_OFFSETS.end;
-    let share = |(index, key)| {
-        let (offsets, selects) = match node {
-            Node::Of(_, Item::Record(offset, ..)) => (*offset..offset.next(), Selects::Fixed),
-            Node::Of(_, Item::Records(records)) => {
-                let selects =
-                    if records.kind == RecordsKind::Segment { Selects::Fixed } else { Selects::All };
-                (records.start..records.end.unwrap_or(NO_END), selects)
-            }
-            Node::Of(_, Item::Range(range)) => (range.start..range.end, Selects::All),
-            Node::Of(_, Item::Timed(timed)) => (timed.start..timed.end, Selects::Period(timed.period)),
-            Node::Of(_, Item::Times(times)) => (times.start..times.end, Selects::Period(times.period)),
-            Node::Of(_, Item::KeyRecords(_) | Item::Table(_)) => (ALL_OFFSETS, Selects::Key),
-            Node::Of(_, Item::Follow(follow)) | Node::OfAll(_, AllItem::Follow(follow)) => match follow.since
-            {
-                FollowStart::Offset(start) => (start..NO_END, Selects::All),
-                FollowStart::Now => (AT_OPENING..NO_END, Selects::All),
-                FollowStart::Time(from) => (ALL_OFFSETS, Selects::Since(from)),
-            },
-            Node::OfAll(_, AllItem::Records(records)) => {
-                let end = records.ends.as_ref().and_then(|ends| ends.get(index).copied());
-                let offsets = *records.starts.get(index)?..end.unwrap_or(NO_END);
-                match records.kind {
-                    AllKind::Period(period) => (offsets, Selects::Period(period)),
-                    AllKind::Key(_) | AllKind::ShownKey(_) | AllKind::Table(_) => (ALL_OFFSETS, Selects::Key),
-                    AllKind::Log | AllKind::Tail | AllKind::Range => (offsets, Selects::All),
-                }
-            }
-            _ => return None,
-        };
+/// Returns the offsets whose gaps concern a file.
+fn parts_of(selection: &NodeSelection) -> impl Iterator<Item = FilePart<'_>> {
+    selection.partitions.iter().map(move |(key, offsets)| {
         // A tail whose start is found later has at least the end of the log.
-        Some(Share { key, offsets: offsets.start.min(NO_END.plus(-1))..offsets.end, selects })
-    };
-    call.partitions_in(node).into_iter().enumerate().filter_map(share).collect()
+        let own = offsets.start.min(ALL_OFFSETS.end.plus(-1))..offsets.end;
+        FilePart { key, offsets: if selection.is_by_key() { ALL_OFFSETS } else { own }, selection }
+    })
 }
 
-impl Share {
+impl FilePart<'_> {
+    /// Whether it is a single record or segment, which the rest of the log doesn't concern.
+    const fn is_fixed(&self) -> bool {
+        matches!(self.selection.coverage, Coverage::OneRecord | Coverage::Segment)
+    }
+
     fn gaps(&self, call: &Call<'_>, moment: Moment) -> Result<Vec<Gap>, FsError> {
-        let partition = &call.view(&self.key)?.partition;
+        let partition = &call.view(self.key)?.partition;
         if partition.makes_segments() {
             return Ok(partition.unanswered().into_iter().filter(|gap| gap.touches(&self.offsets)).collect());
         }
-        let snapshot = call.snapshot(&self.key)?;
+        let snapshot = call.snapshot(self.key)?;
         let mut wanted = self.offsets.clone();
         // A look-up limits the range in a name to the log. So a file that reaches an end of the log may be meant to go on.
-        let is_fixed = matches!(self.selects, Selects::Fixed);
+        let is_fixed = self.is_fixed();
         if !is_fixed && wanted.start <= snapshot.start()? {
             wanted.start = ALL_OFFSETS.start;
         }
@@ -226,7 +161,8 @@ impl Share {
         }
         let mut gaps = snapshot.gaps_after(&wanted)?;
         // Readers of these files skip segments, but a hole may have had records of any time and key.
-        if matches!(self.selects, Selects::Period(_) | Selects::Key) && self.start_time(&snapshot).is_none() {
+        let is_filtered = self.selection.is_by_key() || self.selection.period().is_some();
+        if is_filtered && self.start_time(&snapshot).is_none() {
             gaps.extend(snapshot.holes_in(&self.offsets)?);
         }
         Ok(gaps)
@@ -234,13 +170,10 @@ impl Share {
 
     /// A look-up limits a range to the log, so one that begins with the log may be meant to begin earlier.
     fn before_run(&self, call: &Call<'_>, node: &Node, run: &OpenRun) -> Result<Option<Gap>, FsError> {
-        let snapshot = call.partition(&self.key)?;
-        let first = match (self.selects, node) {
-            (Selects::Since(from) | Selects::Period(Period { from, .. }), _) => snapshot.first_at(from)?,
-            (_, Node::Of(_, Item::Range(_))) => Some(self.offsets.start),
-            (_, Node::Of(_, Item::Records(file))) if file.kind == RecordsKind::Range => {
-                Some(self.offsets.start)
-            }
+        let snapshot = call.partition(self.key)?;
+        let first = match self.selection.kind {
+            AllKind::Period(period) => snapshot.first_at(period.from)?,
+            AllKind::Range if node.partition().is_some() && !self.is_fixed() => Some(self.offsets.start),
             _ => return Ok(None),
         };
         let is_before = snapshot.has_nothing_before(first.unwrap_or(ALL_OFFSETS.end))?;
@@ -249,10 +182,7 @@ impl Share {
 
     /// Returns the time at whose first record reading begins. A period on a disk is searched in the whole log instead.
     fn start_time(&self, snapshot: &Snapshot) -> Option<Timestamp> {
-        match self.selects {
-            Selects::Since(time) => Some(time),
-            Selects::Period(period) if snapshot.partition.has_far_files() => Some(period.from),
-            _ => None,
-        }
+        let is_searched = self.selection.coverage == Coverage::Endless || snapshot.partition.has_far_files();
+        self.selection.period().filter(|_| is_searched).map(|period| period.from)
     }
 }

@@ -19,6 +19,8 @@ pub(super) struct Faults<'a> {
     command: fn(Scope) -> Reading,
     on_fault: &'a (dyn Fn(&str) + Sync),
     texts: HashSet<String>,
+    /// Includes the repeated ones.
+    count: usize,
     /// [`Self::flush`] reports `deleted`, `expired` and `thinned`, each in one message for all partitions.
     deleted: Deletions,
     /// The beginnings of tables that are whole without them. They are no fault.
@@ -33,6 +35,7 @@ impl<'a> Faults<'a> {
             command,
             on_fault,
             texts: HashSet::new(),
+            count: 0,
             deleted: Deletions::default(),
             expired: Deletions::default(),
             thinned: BTreeSet::new(),
@@ -57,6 +60,12 @@ impl<'a> Faults<'a> {
             (self.on_fault)(&text);
         }
         self.texts.insert(text);
+        self.count += 1;
+    }
+
+    /// Returns the number of faults so far, without the deletions that wait for [`Self::flush`].
+    pub(super) const fn count(&self) -> usize {
+        self.count
     }
 
     pub(super) fn add_deleted(&mut self, partition: &TopicPartition, offsets: Range<Offset>) {

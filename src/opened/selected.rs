@@ -13,8 +13,6 @@ pub(crate) struct SelectedFile {
     pub(crate) is_decoded: bool,
     /// Whether it is a whole `log`.
     pub(crate) is_log: bool,
-    /// Whether a reader needs each batch once. A committed reader first looks ahead for the markers.
-    pub(crate) takes_one_pass: bool,
     /// The topic, if the file merges all its partitions.
     pub(crate) merged_topic: Option<Arc<str>>,
     /// The records of each partition, or the message that says why they can't be read.

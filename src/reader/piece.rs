@@ -13,9 +13,10 @@ use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::{Collector, Ranges};
 use crate::log::segment::Segment;
+use crate::reader::cutting::{MAX_PIECE_BYTES, PieceSize, PieceStart, next_cut};
 use crate::reader::overtaking::Overtaking;
 use crate::reader::work::{InBatch, Work};
-use crate::units::{Offset, Position};
+use crate::units::Offset;
 use crate::view::caches::shared::Workspace;
 use crate::view::error::ViewError;
 use crate::view::find::cursor::{Cursor, Stop, Taken};
@@ -25,9 +26,7 @@ use crate::view::records::visible::BatchReader;
 
 /// The end of a piece that follows new records.
 pub(crate) const NO_END: Offset = Offset(i64::MAX);
-/// The size of the pieces of a large segment. Each costs a look-up, and a disk reads it without seeking.
-const PIECE_BYTES: u64 = 16 << 20;
-/// The least part of a fetched answer that is worth a thread.
+/// The least part of a fetched answer that is worth a thread, if its output is small.
 const SHARED_ANSWER_BYTES: u64 = 512 << 10;
 
 /// The offsets of a partition that are still to be read.
@@ -101,7 +100,7 @@ impl Piece {
     }
 
     pub(super) fn searching(self, key_search: Option<Arc<KeySearch>>) -> Self {
-        // A follower would make a stretch of each few records.
+        // The index of keys saves each stretch of offsets apart. A follower reads a few records at a time, and would make thousands.
         let collecting = key_search.as_ref().filter(|_| self.cursor.end < NO_END);
         let collector = collecting.and_then(|search| search.collector(self.start)).map(Box::new);
         Self { key_search, collector, ..self }
@@ -181,47 +180,47 @@ impl Piece {
     }
 
     /// Returns consecutive pieces that threads can read side by side. `threads` is the number of those that have no other partition.
-    pub(super) fn split(self, threads: usize) -> impl Iterator<Item = Self> + Send {
-        let Range { start, end } = self.offsets();
-        let partition = &self.snapshot.partition;
-        // New records are few, and their pieces would need the new snapshot.
-        let listed = (!partition.makes_segments() && !self.is_outdated).then(|| partition.segments());
-        // The first turn meets the same error, and reports it.
-        let segments = listed.and_then(Result::ok).unwrap_or_default();
-        let first = segments.partition_point(|segment| segment.next_segment_offset() <= start);
-        let wanted = first..segments.partition_point(|segment| segment.min_offset() < end);
-        let local = wanted.flat_map(move |index| cuts(&segments[index], start.next()..end));
-        let mut cuts = self.cuts_in_next_answer(threads).unwrap_or_default().into_iter().chain(local);
+    pub(super) fn split(self, threads: usize, size: &PieceSize) -> impl Iterator<Item = Self> + Send {
+        let segments = self.segments_to_split(threads).unwrap_or_default();
+        // Even with little output, the threads share a fetched answer.
+        let most_bytes = match (self.is_fetched(), segments.first()) {
+            (true, Some(run)) => (run.stored_len().unwrap_or(0) / threads as u64).max(SHARED_ANSWER_BYTES),
+            _ => MAX_PIECE_BYTES,
+        };
         let mut rest = Some(self);
         std::iter::from_fn(move || {
             let mut piece = rest.take()?;
-            let first = piece.next_wanted().start;
-            if let Some(cut) = cuts.find(|cut| *cut > first) {
-                rest = Some(Self {
-                    start: piece.start,
-                    overtaking: piece.overtaking.take(),
-                    ..piece.window(cut..end)
-                });
-                (piece.cursor.end, piece.is_last) = (cut, false);
+            let (wanted, bytes) = (piece.next_wanted().start..piece.cursor.end, size.bytes().min(most_bytes));
+            if let Some(PieceStart { offset, place }) = next_cut(&segments, &wanted, bytes) {
+                let overtaking = piece.overtaking.take();
+                let next =
+                    rest.insert(Self { start: piece.start, overtaking, ..piece.window(offset..wanted.end) });
+                if let Some((segment, start)) = place {
+                    next.cursor.begin_at(segment, start);
+                    piece.cursor.expected_bytes = bytes;
+                }
+                (piece.cursor.end, piece.is_last) = (offset, false);
             }
             Some(piece)
         })
     }
 
-    /// Waits for the next answer of a live cluster, and divides it if it is large.
-    fn cuts_in_next_answer(&self, threads: usize) -> Option<Vec<Offset>> {
-        let (partition, Range { start, end }) = (&self.snapshot.partition, self.offsets());
-        let is_divisible =
-            threads > 1 && partition.makes_segments() && !self.is_outdated && self.start < start;
-        let run = (is_divisible && self.key_search.is_none())
-            .then(|| partition.fetch_segment(start..end).ok())???;
-        // An answer has no index, so each piece passes over the batches before it.
-        let is_whole = run.base == start && !run.is_active() && run.next_segment_offset() <= end;
-        let count = i64::try_from((run.stored_len().ok()? / SHARED_ANSWER_BYTES).min(threads as u64))
-            .ok()
-            .filter(|_| is_whole)?;
-        let step = run.next_segment_offset().0.saturating_sub(start.0).checked_div(count)?;
-        Some((1..count).map(|number| start.plus(step * number)).collect())
+    /// Returns the segments of a directory, or waits for the next answer of a live cluster. After an error, the next turn meets
+    /// the same one, and reports it.
+    fn segments_to_split(&self, threads: usize) -> Option<Arc<[Arc<Segment>]>> {
+        let partition = &self.snapshot.partition;
+        // New records are few, and their pieces would need the new snapshot.
+        if self.is_outdated {
+            return None;
+        }
+        if !self.is_fetched() {
+            return partition.segments().ok();
+        }
+        if threads == 1 || self.cursor.next == self.start || self.key_search.is_some() {
+            return None;
+        }
+        let run = partition.fetch_segment(self.offsets()).ok().flatten()?;
+        Some([run].into())
     }
 
     /// Reads the next batches. `partitions` is the number of those that share the round.
@@ -244,6 +243,7 @@ impl Piece {
             Err(error) => turn.gaps.extend(self.recover(&error, W::DONE)),
         }
         turn.offsets.end = self.cursor.next.min(self.cursor.end).max(from);
+        self.cursor.expected_bytes = turn.read_bytes;
         // After skipped offsets, the source has to be told again.
         self.turn_bytes = (self.next_wanted().start <= self.cursor.next).then_some(turn.read_bytes);
         if self.is_last {
@@ -404,7 +404,7 @@ impl Piece {
 }
 
 fn is_full<W: Work>(work: &W, turn: &Turn<W::Output>) -> bool {
-    work.is_full(&turn.output) || turn.read_bytes >= 2 * PIECE_BYTES
+    work.is_full(&turn.output) || turn.read_bytes >= 2 * MAX_PIECE_BYTES
 }
 
 /// Calls `work`, and adds the keys of the batch to the collector. Both share one decompression.
@@ -424,19 +424,4 @@ fn collecting_keys<T>(
     workspace.decoder.end_reuse();
     collected?.map_err(|error| reader.error(error))?;
     done
-}
-
-/// Returns the offsets within `wanted` at which pieces of a segment begin.
-fn cuts(segment: &Arc<Segment>, wanted: Range<Offset>) -> Vec<Offset> {
-    let first = segment.min_offset();
-    let inner = || {
-        let count = segment.is_local().then(|| segment.stored_len().ok())?? / PIECE_BYTES;
-        let count = i64::try_from(count).ok().filter(|count| *count > 1)?;
-        let step = segment.end().ok()?.next_offset.0.saturating_sub(first.0) / count;
-        let all = (1..count).map(|number| first.plus(step * number));
-        let inner: Vec<_> = all.filter(|cut| wanted.contains(cut)).collect();
-        // Without an index, each piece would read the segment from its start.
-        (segment.start_near(*inner.first()?).ok()?.position > Position(0)).then_some(inner)
-    };
-    wanted.contains(&first).then_some(first).into_iter().chain(inner().unwrap_or_default()).collect()
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::log::partition::announce;
 use crate::opened::source::Opened;
+use crate::reader::cutting::PieceSize;
 use crate::reader::piece::{Piece, Turn};
 use crate::reader::work::{Order, Work};
 use crate::threads::side_by_side::Crew;
@@ -61,9 +62,17 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
     let is_wanted = |piece: &Piece| unwanted.load(Ordering::Relaxed) != piece.lane;
     let crew = crew(opened, count);
     let threads = crew.threads.div_ceil(count.max(1));
+    let size = &PieceSize::new(work.fullness(&work.begin(count)).is_some());
+    let take_turn = |piece: &mut Piece| {
+        let turn = piece.take_turn(work, count);
+        work.fullness(&turn.output).inspect(|fullness| size.learn(turn.read_bytes, *fullness));
+        turn
+    };
     let whole = std::mem::take(pieces).into_iter();
     let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match work.order() {
-        Order::Consecutive => Box::new(whole.flat_map(|piece| piece.split(threads).take_while(is_wanted))),
+        Order::Consecutive => {
+            Box::new(whole.flat_map(|piece| piece.split(threads, size).take_while(is_wanted)))
+        }
         Order::Interleaved => Box::new(whole),
     };
     let pass_on = |(mut turn, mut piece): (Turn<_>, Piece)| {
@@ -83,16 +92,12 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
                 pieces.extend(piece.is_last.then_some(piece));
                 break;
             }
-            turn = piece.take_turn(work, count);
+            turn = take_turn(&mut piece);
         }
         Ok(())
     };
-    let ended = crew.in_order(
-        || (),
-        |()| parts.next(),
-        |(), mut piece| (piece.take_turn(work, count), piece),
-        pass_on,
-    );
+    let ended =
+        crew.in_order(|| (), |()| parts.next(), |(), mut piece| (take_turn(&mut piece), piece), pass_on);
     pieces.extend(later);
     pieces.retain(|piece| receiver.wants(piece.lane));
     // Only a mount has caches to clear of the segments that were released.

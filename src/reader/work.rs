@@ -32,6 +32,11 @@ pub(crate) trait Work: Sync {
     /// Whether the turn has to end. This bounds the memory.
     fn is_full(&self, output: &Self::Output) -> bool;
 
+    /// Returns the part of a full turn that an output has; `None` if outputs are small beside their batches.
+    fn fullness(&self, _output: &Self::Output) -> Option<f64> {
+        None
+    }
+
     /// Returns the first offset of the last batch for which a full output had no room. The next turn begins there.
     fn unfinished(&self, _output: &Self::Output) -> Option<Offset> {
         None

@@ -1,6 +1,7 @@
 //! Processes items on several threads, and passes on the results in the order of the items.
 
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 
 use parking_lot::{Condvar, Mutex};
 
@@ -24,9 +25,14 @@ impl Crew {
         Self { threads, waiting: 64 }
     }
 
-    /// Uses one thread per processor.
+    /// Uses one thread per processor. With `TOPICFS_THREADS`, a test stands in for a larger machine.
     pub fn of_all_processors() -> Self {
-        Self::of(std::thread::available_parallelism().map_or(2, usize::from))
+        // Counting the processors reads several files, and each round of a reader asks.
+        static THREADS: LazyLock<usize> = LazyLock::new(|| {
+            let chosen = std::env::var("TOPICFS_THREADS").ok().and_then(|text| text.parse().ok());
+            chosen.or_else(|| std::thread::available_parallelism().ok()).map_or(2, usize::from)
+        });
+        Self::of(*THREADS)
     }
 
     /// Calls `make` with each item, and `give` with each result in the order of the items.

@@ -1,5 +1,7 @@
 //! Says which records a reader sees, and how much it may read to find them.
 
+use std::ops::Range;
+
 use crate::log::partition::Partition;
 use crate::log::source::on_demand::Detail;
 use crate::units::Offset;
@@ -30,6 +32,18 @@ impl Scope {
     pub fn limit(self, partition: &Partition) -> Offset {
         let mark = self.up_to_high_watermark.then(|| partition.high_watermark()).flatten();
         mark.unwrap_or(Offset(i64::MAX))
+    }
+}
+
+/// Corrupt bytes, by the offsets that they may hide: from the end of the valid batch before them to the start of the next one.
+#[derive(Debug)]
+pub(in crate::view) struct CorruptBytes(pub(in crate::view) Range<Offset>);
+
+impl CorruptBytes {
+    /// Whether a reader of these offsets has to pass the bytes. That is a fault even if no offset is missing, since the bytes may
+    /// have been a batch whose offsets a broker has used again.
+    pub(in crate::view) fn lie_in(&self, wanted: &Range<Offset>) -> bool {
+        wanted.start < self.0.end && self.0.start < wanted.end
     }
 }
 

@@ -9,7 +9,8 @@ use crate::fs::attributes::Attributes;
 use crate::fs::attributes::sizes::PAGE;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::names::node::{AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind, is_at_opening};
+use crate::fs::names::node::{ControlFile, Item, Node, PartitionKey, RecordsKind, is_at_opening};
+use crate::fs::names::selection::NodeSelection;
 use crate::fs::names::source_files;
 use crate::storage::files;
 use crate::units::Offset;
@@ -29,9 +30,6 @@ const DUMP_FACTOR: u64 = 8;
 /// The size of a text such as `info`, and what each partition adds to an overview.
 const TEXT_BYTES: u64 = 16 * 1024;
 const LINE_BYTES: u64 = 512;
-
-/// The records of a file that are in one partition. The offsets may reach beyond the log.
-type Selection = (PartitionKey, Range<Offset>);
 
 /// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a remote partition. `sampled`
 /// is the estimate from samples.
@@ -69,7 +67,7 @@ pub(super) fn stands_for_partition<'a>(call: &Call<'_>, node: &'a Node) -> Optio
 
 /// Whether the offsets that the source reports prove that a file is empty.
 pub(super) fn is_known_empty(call: &Call<'_>, node: &Node) -> bool {
-    let is_empty = |(key, offsets): &Selection| {
+    let is_empty = |(key, offsets): &(PartitionKey, Range<Offset>)| {
         call.partition(key).and_then(|log| count_within(&log, offsets)).is_ok_and(|count| count == 0)
     };
     call.source.on_demand().is_some()
@@ -103,38 +101,25 @@ pub(super) fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
     Ok(TEXT_BYTES + LINE_BYTES * lines as u64)
 }
 
-/// Returns the records that a file may have.
-pub(in crate::fs) fn selections(call: &Call<'_>, node: &Node) -> Result<Vec<Selection>, FsError> {
-    let select = |key: &PartitionKey, mut start: Offset, end: Option<Offset>| {
-        if is_at_opening(start) {
-            let count = call.of_topic(&key.topic).options.tail_records;
-            let log = call.partition(key)?;
-            // The end of stored segments is only known after reading the last one.
-            let end = match log.partition.makes_segments() {
-                true => log.end()?,
-                false => log.segments()?.last().map_or(Offset(0), |last| last.min_offset()),
-            };
-            start = Offset(end.0.saturating_sub_unsigned(count));
-        }
-        Ok((key.clone(), start..end.unwrap_or(Offset(i64::MAX))))
-    };
-    Ok(match node {
-        Node::Of(key, Item::Records(records)) => vec![select(key, records.start, records.end)?],
-        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => vec![(key.clone(), timed.start..timed.end)],
-        Node::Of(key, Item::KeyRecords(of)) => {
-            let end = of.end.min(Offset(of.start.0.saturating_add(RECORDS_OF_KEY)));
-            vec![(key.clone(), of.start..end)]
-        }
-        Node::OfAll(key, AllItem::Records(records)) => {
-            let end = |index: usize| records.ends.as_ref().and_then(|ends| ends.get(index).copied());
-            let labels = call.partitions_of(&key.topic);
-            let starts = labels.iter().zip(records.starts.iter()).enumerate();
-            starts
-                .map(|(index, (label, start))| select(&key.partition(label), *start, end(index)))
-                .collect::<Result<_, FsError>>()?
-        }
-        _ => return Err(FsError::NotFound),
-    })
+/// Returns the offsets that a file may have of each partition. They may reach beyond the log.
+pub(in crate::fs) fn selections(
+    call: &Call<'_>,
+    node: &Node,
+) -> Result<Vec<(PartitionKey, Range<Offset>)>, FsError> {
+    let mut partitions = NodeSelection::of_file(call, node).ok_or(FsError::NotFound)?.partitions;
+    for (key, offsets) in partitions.iter_mut().filter(|(_, offsets)| is_at_opening(offsets.start)) {
+        let log = call.partition(key)?;
+        // The end of stored segments is only known after reading the last one.
+        let end = match log.partition.makes_segments() {
+            true => log.end()?,
+            false => log.segments()?.last().map_or(Offset(0), |last| last.min_offset()),
+        };
+        offsets.start = Offset(end.0.saturating_sub_unsigned(call.of_topic(&key.topic).options.tail_records));
+    }
+    if let (Node::Of(_, Item::KeyRecords(_)), [(_, offsets)]) = (node, &mut partitions[..]) {
+        offsets.end = offsets.end.min(Offset(offsets.start.0.saturating_add(RECORDS_OF_KEY)));
+    }
+    Ok(partitions)
 }
 
 /// Estimates the size of `records` records in `format`, which take `bytes` on disk.

@@ -6,9 +6,9 @@ use crate::fs::attributes::estimates;
 use crate::fs::attributes::profiles::Sampling;
 use crate::fs::call::Call;
 use crate::fs::mounted::Fs;
-use crate::fs::names::node::{AllItem, AllKind, AllRecords, Item, Node};
+use crate::fs::names::node::Node;
 use crate::fs::names::tails::begins_at_opening;
-use crate::units::Offset;
+use crate::units::{Offset, Period};
 use crate::view::files::profile::Excerpt;
 use crate::view::files::progress::Progress;
 use crate::view::records::snapshot::Snapshot;
@@ -50,11 +50,13 @@ impl Forecast {
             Sampling::Local => !call.source.read_cost().is_far(),
             Sampling::Anywhere => !call.source.has_far_files() || selections.len() <= MAX_SEARCHED_IN_BUCKET,
         };
+        let period = if may_search { node.period() } else { None };
         let mut rest = format.header().len() as f64;
         let mut rest_stored = 0.0;
         for (index, (key, offsets)) in selections.into_iter().enumerate() {
             let log = call.partition(&key).ok()?;
-            let mut offsets = if may_search { narrowed(node, &log, offsets) } else { offsets };
+            let mut offsets =
+                period.map_or_else(|| offsets.clone(), |period| narrowed(period, &log, &offsets));
             offsets.start =
                 progress.next_offsets.get(index).map_or(offsets.start, |next| offsets.start.max(*next));
             let last_records =
@@ -73,12 +75,7 @@ impl Forecast {
 }
 
 /// Narrows the offsets that a file may have to those that it probably has.
-fn narrowed(node: &Node, log: &Snapshot, offsets: Range<Offset>) -> Range<Offset> {
-    let period = match node {
-        Node::Of(_, Item::Timed(timed)) => timed.period,
-        Node::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Period(period), .. })) => *period,
-        _ => return offsets,
-    };
+fn narrowed(period: Period, log: &Snapshot, offsets: &Range<Offset>) -> Range<Offset> {
     let start = log.partition.offsets_around(period.from).map_or(offsets.start, |around| around.start);
     let end = log.partition.offsets_around(period.to).map_or(offsets.end, |around| around.end);
     start.max(offsets.start)..end.min(offsets.end)

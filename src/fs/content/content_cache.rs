@@ -16,8 +16,9 @@ use crate::fs::content::record::RecordContent;
 use crate::fs::error::FsError;
 use crate::fs::names::dumps::whole_file;
 use crate::fs::names::node::{
-    AllItem, AllKey, AllKind, AllRecords, DumpOf, Item, KeyRecords, Node, PartitionKey, Records, RecordsKind,
+    AllItem, AllKey, AllRecords, DumpOf, Item, KeyRecords, Node, PartitionKey, Records, RecordsKind,
 };
+use crate::fs::names::selection::NodeSelection;
 use crate::fs::names::source_files;
 use crate::fs::open_files::handles::{Content, Handles};
 use crate::log::listed::SharedSource;
@@ -243,24 +244,13 @@ impl ContentCache {
         if let Some(filtered) = self.get(node) {
             return Ok(filtered);
         }
-        let (format, kind, range, generation) = match node {
-            Node::Of(_, Item::Timed(timed)) => (
-                key.shown(timed.format),
-                AllKind::Period(timed.period),
-                timed.start..timed.end,
-                timed.generation,
-            ),
-            Node::Of(_, Item::Table(table)) => (
-                key.shown(table.format),
-                AllKind::Table(table.period),
-                table.start..table.end,
-                table.generation,
-            ),
-            Node::Of(_, Item::Times(times)) => {
-                (Format::Blank, AllKind::Period(times.period), times.start..times.end, times.generation)
-            }
-            _ => return Err(FsError::NotFound),
+        let Some(NodeSelection { kind, mut partitions, generation: Some(generation), .. }) =
+            NodeSelection::of(call, node)
+        else {
+            return Err(FsError::NotFound);
         };
+        let (_, range) = partitions.pop().ok_or(FsError::NotFound)?;
+        let format = node.format().map_or(Format::Blank, |format| key.shown(format));
         let partition = call.partition(key)?;
         let passing =
             merging::passing_in(vec![(partition.view().clone(), range)], key.isolation, &kind).remove(0);

@@ -113,11 +113,8 @@ pub(crate) fn passing_of(
     isolation: Isolation,
     records: &AllRecords,
 ) -> Vec<Passing> {
-    let ends =
-        records.ends.iter().flat_map(|ends| ends.iter().copied()).chain(std::iter::repeat(Offset(i64::MAX)));
-    let offsets = records.starts.iter().zip(ends).map(|(start, end)| *start..end);
-    let ranges = Vec::from_iter(partitions.iter().map(|partition| partition.view().clone()).zip(offsets));
-    passing_in(ranges, isolation, &records.kind)
+    let views = partitions.iter().map(|partition| partition.view().clone());
+    passing_in(views.zip(records.offsets()).collect(), isolation, &records.kind)
 }
 
 /// Returns the records that a file of this kind has of each range.

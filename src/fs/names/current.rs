@@ -8,7 +8,8 @@ use crate::fs::call::Call;
 use crate::fs::content::merging::stamp;
 use crate::fs::error::FsError;
 use crate::fs::names::dumps;
-use crate::fs::names::node::{AllItem, Item, Node, Number, PartitionKey, Records, RecordsKind};
+use crate::fs::names::node::{AllItem, Item, Node, Number, Records, RecordsKind};
+use crate::fs::names::selection::{Coverage, NodeSelection};
 use crate::fs::names::tails::{self, TailStart};
 use crate::fs::open_files::handles::Handles;
 use crate::log::partition::ALL_OFFSETS;
@@ -24,27 +25,15 @@ use crate::view::scope::Isolation;
 pub(crate) fn is_current(call: &Call<'_>, handles: &Handles, node: &Node) -> Result<bool, FsError> {
     match node {
         _ if tails::has_expired(handles, node)? => Ok(false),
-        Node::Of(key, Item::Records(records)) => Ok(begins_at(call, key, records.generation, records.start)?
-            || records.kind == RecordsKind::Tail
-                && tails::keeps_tail(call, handles, key, records.format, &TailStart::of_partition(records))?),
-        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => {
-            begins_at(call, key, timed.generation, timed.start)
+        Node::Of(key, Item::Records(records)) if records.kind == RecordsKind::Tail => {
+            let start = TailStart::of_partition(records);
+            Ok(has_same_start(call, node)? || tails::keeps_tail(call, handles, key, records.format, &start)?)
         }
-        Node::Of(key, Item::KeyRecords(of)) => begins_at(call, key, of.generation, of.start),
         Node::Of(key, Item::Dump(dump)) => dumps::is_current(call, key, dump),
-        Node::OfAll(key, AllItem::Records(records)) => {
-            let partitions = call.partitions(key)?;
-            if stamp(&partitions)? != records.stamp {
-                return Ok(false);
-            }
-            for (partition, start) in partitions.iter().zip(records.starts.iter()) {
-                if *start < partition.start()? {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
+        Node::OfAll(key, AllItem::Records(records)) if stamp(&call.partitions(key)?)? != records.stamp => {
+            Ok(false)
         }
-        _ => Ok(true),
+        _ => has_same_start(call, node),
     }
 }
 
@@ -87,28 +76,35 @@ pub(crate) fn check_in_place_changes(call: &Call<'_>, node: &Node) -> Result<(),
 pub(crate) fn confirm_ends(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
     let Some(source) = call.source.on_demand().filter(|_| !node.is_dir()) else { return Ok(()) };
     source.note_visit(Visit::File);
-    let confirm = |key: &PartitionKey, end: Option<Offset>| -> Result<(), FsError> {
+    let Some(selection) = NodeSelection::of(call, node) else { return Ok(()) };
+    if let Node::OfAll(key, _) = node {
+        call.partitions(key)?.iter().try_for_each(|one| one.partition.confirm_end(None))?;
+        return call.snapshots(key).map(drop);
+    }
+    // The look-up of a record or a key has found all that its file has.
+    if selection.coverage == Coverage::OneRecord || matches!(node, Node::Of(_, Item::KeyRecords(_))) {
+        return Ok(());
+    }
+    for (key, offsets) in selection.partitions {
         // Under `read_committed`, the file ends at the last stable offset, which may be far before the end of the log.
         let stable = match key.isolation {
-            Isolation::ReadCommitted => call.snapshot(key)?.bound(),
+            Isolation::ReadCommitted => call.snapshot(&key)?.bound(),
             Isolation::ReadUncommitted => ALL_OFFSETS.end,
         };
-        Ok(call.view(key)?.partition.confirm_end(end.filter(|end| *end < stable))?)
-    };
-    match node {
-        Node::Of(key, Item::Records(Records { end, .. })) => confirm(key, *end)?,
-        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => confirm(key, Some(timed.end))?,
-        Node::Of(key, Item::Follow(_)) => confirm(key, None)?,
-        Node::OfAll(key, AllItem::Records(_) | AllItem::Follow(_)) => {
-            call.partitions(key)?.iter().try_for_each(|one| one.partition.confirm_end(None))?;
-            call.snapshots(key)?;
-        }
-        _ => {}
+        call.view(&key)?.partition.confirm_end(Some(offsets.end).filter(|end| *end < stable))?;
     }
     Ok(())
 }
 
-fn begins_at(call: &Call<'_>, key: &PartitionKey, generation: u64, start: Offset) -> Result<bool, FsError> {
-    let partition = call.partition(key)?;
-    Ok(partition.generation()? == generation && partition.start()? <= start)
+fn has_same_start(call: &Call<'_>, node: &Node) -> Result<bool, FsError> {
+    let Some(NodeSelection { partitions, generation, .. }) = NodeSelection::of_file(call, node) else {
+        return Ok(true);
+    };
+    for (key, offsets) in partitions {
+        let log = call.partition(&key)?;
+        if generation.is_some() && generation != Some(log.generation()?) || offsets.start < log.start()? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

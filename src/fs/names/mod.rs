@@ -44,6 +44,7 @@ pub(super) mod paths;
 pub(super) mod reach;
 mod records;
 pub(super) mod reservations;
+pub(super) mod selection;
 pub(super) mod source_files;
 pub mod suggest;
 mod table;

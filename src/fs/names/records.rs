@@ -5,12 +5,11 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::{
-    AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, RecordsKind,
+    AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, RecordsKind, is_at_opening,
 };
+use crate::fs::names::selection::{Coverage, NodeSelection};
 use crate::fs::names::walk::ExistingPath;
-use crate::log::partition::ALL_OFFSETS;
 use crate::opened::selected::SelectedFile;
-use crate::units::{Offset, Period};
 use crate::view::find::passing::Passing;
 use crate::view::formats::format::Format;
 use crate::view::scope::Isolation;
@@ -46,14 +45,12 @@ impl Fs {
             format: node.shown(node.format().unwrap_or(Format::Text)),
             is_decoded: node.is_decoded(),
             is_log: node.is_log(),
-            takes_one_pass: node.takes_one_pass(),
             merged_topic: if let Node::OfAll(key, _) = node { Some(key.topic.clone()) } else { None },
             partitions: self.records_in(node).map_err(|error| format!("{path}: {error}")),
         }
     }
 
     fn records_in(&self, node: &Node) -> Result<Vec<Passing>, FsError> {
-        const NO_END: Offset = ALL_OFFSETS.end;
         let call = self.call();
         if let Node::OfAll(key, AllItem::Records(records)) = node {
             let (partitions, records) = merging::resolved(&call, key, records)?;
@@ -62,32 +59,22 @@ impl Fs {
         if let Node::OfAll(key, _) = node {
             call.snapshots(key)?;
         }
+        let selection = NodeSelection::of(&call, node).ok_or(FsError::NotFound)?;
         let mut all = Vec::new();
-        for key in call.partitions_in(node) {
-            let (offsets, kind) = match node {
-                Node::Of(_, Item::Records(records)) if records.begins_at_opening() => {
-                    let count = call.of_topic(&key.topic).options.tail_records;
-                    (call.snapshot(&key)?.start_of_last(count)?..NO_END, AllKind::Tail)
-                }
-                Node::Of(_, Item::Records(records)) => {
-                    (records.start..records.end.unwrap_or(NO_END), AllKind::Range)
-                }
-                Node::Of(_, Item::Record(offset, ..)) => (*offset..offset.next(), AllKind::Range),
-                Node::Of(_, Item::Timed(file)) => (file.start..file.end, AllKind::Period(file.period)),
-                Node::Of(_, Item::Table(file)) => (file.start..file.end, AllKind::Table(file.period)),
-                Node::Of(_, Item::KeyRecords(of)) => (
-                    of.start..of.end,
-                    of.shown.clone().map_or_else(|| AllKind::Key(of.key.clone()), AllKind::ShownKey),
-                ),
-                _ => match node.follow_start().ok_or(FsError::NotFound)? {
-                    FollowStart::Now => (call.snapshot(&key)?.end()?..NO_END, AllKind::Log),
-                    FollowStart::Offset(start) => (start..NO_END, AllKind::Log),
-                    FollowStart::Time(from) => {
-                        (Offset(0)..NO_END, AllKind::Period(Period { from, ..Period::ALL }))
-                    }
-                },
-            };
-            all.extend(merging::passing_in(vec![(call.view(&key)?, offsets)], key.isolation, &kind));
+        for (key, mut offsets) in selection.partitions {
+            if is_at_opening(offsets.start) {
+                let log = call.snapshot(&key)?;
+                offsets.start = match selection.kind {
+                    AllKind::Tail => log.start_of_last(call.of_topic(&key.topic).options.tail_records)?,
+                    _ if selection.coverage == Coverage::Endless => log.end()?,
+                    _ => offsets.start,
+                };
+            }
+            all.extend(merging::passing_in(
+                vec![(call.view(&key)?, offsets)],
+                key.isolation,
+                &selection.kind,
+            ));
         }
         Ok(all)
     }

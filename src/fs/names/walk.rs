@@ -5,8 +5,6 @@ use std::ffi::OsStr;
 use std::ops::Range;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::catalog::coordinators::next_records::NextRecords;
 use crate::decode::places::without_waiting;
 use crate::fs::attributes::{Attributes, estimates, exact, stat};
@@ -15,7 +13,7 @@ use crate::fs::content::opening;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::coordinators::answers::{self, GroupFilter, GroupsNow};
 use crate::fs::coordinators::positions;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::gaps::{self, Moment};
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
@@ -25,14 +23,12 @@ use crate::fs::names::{all, listing, unreadable};
 use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::Content;
 use crate::fs::{narrowing, schemas};
-use crate::log::gap::Deletions;
 use crate::log::pattern::has_wildcards;
 use crate::threads::progress::Total;
 use crate::units::Offset;
 use crate::units::TopicPartition;
 use crate::view::files::ahead::Reader;
 use crate::view::files::place::{LogChange, PlaceInLog};
-use crate::view::files::record_file::remaining::{Expiry, Printed, Remaining};
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
@@ -148,54 +144,15 @@ impl Fs {
     pub fn read_whole(
         &self,
         node: &Node,
-        write: impl FnMut(&[u8]) -> std::io::Result<()>,
-    ) -> Result<(), ReadError> {
-        self.pass_on(node, self.content(0, node)?, None, write)
-    }
-
-    /// Like [`Self::read_whole`], but a log goes on where retention overtakes it. `deleted` gets the offsets that it lacks.
-    pub(crate) fn read_remaining(
-        &self,
-        node: &Node,
-        deleted: &Arc<Mutex<Deletions>>,
-        write: impl FnMut(&[u8]) -> std::io::Result<()>,
-    ) -> Result<(), ReadError> {
-        let content = self.content(0, node)?;
-        if let (Content::Merged(merged), true) = (&content, node.is_log()) {
-            merged.pass_deletions(deleted);
-        }
-        self.pass_on(node, content, node.is_log().then_some(deleted), write)
-    }
-
-    fn pass_on(
-        &self,
-        node: &Node,
-        mut content: Content,
-        deleted: Option<&Mutex<Deletions>>,
         mut write: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ReadError> {
         /// A piece stays in the processor's cache, and a pipe has room for several.
         const PIECE: usize = 256 * 1024;
+        let content = self.content(0, node)?;
         self.check_gaps(node, Moment::Start)?;
-        let (mut at, mut reader, mut printed) = (0, Reader::default(), Printed::NOTHING);
+        let (mut at, reader) = (0, Reader::default());
         loop {
-            let read = match (&content, deleted) {
-                (Content::RecordFile(file, _), Some(deleted)) => {
-                    match retry_if_transactions_changed(|| {
-                        Ok(file.read_remaining(at, PIECE, &mut printed)?)
-                    })? {
-                        Remaining::Bytes(read) => read,
-                        Remaining::Expired(expiry) => {
-                            let Expiry { partition, offsets, rest: (file, start) } = *expiry;
-                            deleted.lock().add(&partition, offsets);
-                            content = Content::RecordFile(Arc::new(file), Vec::new());
-                            (at, reader) = (start, Reader::default());
-                            continue;
-                        }
-                    }
-                }
-                _ => content.read(&self.call(), at, PIECE)?,
-            };
+            let read = content.read(&self.call(), at, PIECE)?;
             let len = read.len();
             if let Content::RecordFile(record_file, _) = &content {
                 record_file.read_ahead(&reader, at, len);
@@ -400,15 +357,16 @@ pub enum ReadError {
     Write(std::io::Error),
 }
 
-/// Whether no partition of `files` is read twice: neither by two of these files, nor by one of the `later` patterns.
-pub(crate) fn are_apart(files: &[ExistingPath], later: &[String]) -> bool {
+/// Whether no batch of `files` is read twice: neither by these files, nor by one of the `later` patterns.
+pub(crate) fn are_read_once(files: &[ExistingPath], later: &[String]) -> bool {
     let topics =
         HashSet::<_>::from_iter(files.iter().filter_map(|file| file.node.topic()).map(|topic| &**topic));
     let partitions = HashSet::<_>::from_iter(
         files.iter().filter_map(|file| file.node.partition()).map(|key| (&key.topic, &key.label)),
     );
     let mut later_topics = later.iter().filter_map(|pattern| components(pattern).next());
-    (topics.len() == files.len() || partitions.len() == files.len())
+    files.iter().all(|file| file.node.takes_one_pass())
+        && (topics.len() == files.len() || partitions.len() == files.len())
         && !later_topics.any(|name| has_wildcards(name) || topics.contains(ViewName::parse(name).label))
 }
 

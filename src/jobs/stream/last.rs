@@ -194,7 +194,7 @@ impl Receiver<Rendered> for Search<'_, '_> {
         self.read_bytes += turn.read_bytes;
         let window = &mut self.windows[piece.lane];
         let found = self.found.entry(lane.file).or_default();
-        for hit in turn.output.hits {
+        for hit in &turn.output.hits {
             found.push(Reverse((hit.time.max(window.newest).min(window.ceiling), piece.lane, hit.offset)));
             if found.len() > self.count {
                 found.pop();

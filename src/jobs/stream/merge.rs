@@ -4,18 +4,21 @@
 //! before the newest time that it has read, so rare hits don't wait for the end of the log.
 
 use std::cmp::Reverse;
-use std::collections::binary_heap::PeekMut;
 use std::collections::{BinaryHeap, VecDeque};
 use std::io;
+use std::ops::Range;
 
 use super::lanes::Section;
-use super::rendering::{BEFORE_ALL, Rendered, max_turn_bytes, turn_bytes};
+use super::rendering::{BEFORE_ALL, Hit, Rendered, max_turn_bytes, turn_bytes};
 use crate::jobs::bookmark::Step;
 use crate::units::Timestamp;
+use crate::view::caches::spool::Spool;
 
 const WRITE_BYTES: usize = 256 << 10;
+/// A run of records with so many bytes is written without a copy.
+const UNCOPIED_BYTES: usize = 64 << 10;
 
-/// Takes the number of a file, and whole records of it. Its first call for each file has the header, which may be empty.
+/// Takes the number of a file, and whole records of it. Only the text of a huge batch is cut anywhere. The first call for each file has the header, which may be empty.
 pub(crate) type Sink<'a> = &'a mut (dyn FnMut(usize, &[u8]) -> io::Result<()> + Send);
 
 /// The section, the time and the lane.
@@ -37,6 +40,8 @@ struct Queue {
     newest: Timestamp,
     /// Whether the other lanes wait for further turns of this one.
     is_open: bool,
+    /// Whether its file ends after its last turn.
+    ends_file: bool,
     is_ranked: bool,
     bytes: usize,
 }
@@ -85,6 +90,7 @@ impl<'a> Merge<'a> {
             written: 0,
             newest: BEFORE_ALL,
             is_open: false,
+            ends_file: false,
             is_ranked: false,
             bytes: 0,
         });
@@ -98,6 +104,17 @@ impl<'a> Merge<'a> {
 
     pub(super) fn close(&mut self, lane: usize) {
         self.queues[lane].is_open = false;
+    }
+
+    /// Ends the file of a lane where the lane's next record would be.
+    pub(super) fn end_file_after(&mut self, lane: usize) {
+        self.queues[lane].ends_file = true;
+        self.rank(lane);
+    }
+
+    /// Leaves out the rest of a file. If it has not begun, that includes its header.
+    pub(super) fn end_file(&mut self, file: usize) {
+        self.output.files[file] = File { header: b"", skip: 0, limit: 0 };
     }
 
     /// Whether one of so many lanes may have another turn. A single long turn is no obstacle, or large batches would leave
@@ -114,23 +131,35 @@ impl<'a> Merge<'a> {
         self.rank(lane);
     }
 
-    /// Writes all records that needn't wait. Returns the steps of the turns that are written whole.
-    pub(super) fn write_due(&mut self) -> io::Result<Vec<Step>> {
-        let mut steps = Vec::new();
-        while let Some(mut first) = self.ranks.peek_mut() {
-            let Reverse((section, time, lane)) = *first;
+    /// Writes the records that needn't wait, but only about `most_bytes` of them. Returns the steps of the turns that are written whole.
+    pub(super) fn write_due(&mut self, most_bytes: usize) -> io::Result<Vec<Step>> {
+        let (mut steps, mut bytes) = (Vec::new(), 0);
+        let mut first = self.ranks.pop();
+        while let Some(Reverse((section, _, lane))) = first {
             let queue = &mut self.queues[lane];
-            let next_time = queue.next_time(&mut steps);
-            if next_time > time {
-                *first = Reverse((section, next_time, lane));
-            } else if let Some(text) = queue.take() {
-                self.output.push(section.file, text)?;
-            } else if queue.is_open && self.output.files[section.file].limit > 0 {
-                break;
-            } else {
-                queue.is_ranked = false;
-                PeekMut::pop(first);
+            let rank = Reverse((section, queue.next_time(&mut steps), lane));
+            if let Some(mut second) = self.ranks.peek_mut().filter(|second| **second > rank) {
+                first = Some(std::mem::replace(&mut *second, rank));
+                continue;
             }
+            let must_wait =
+                queue.turns.is_empty() && queue.is_open && self.output.files[section.file].limit > 0;
+            if must_wait || bytes >= most_bytes {
+                self.ranks.push(rank);
+                break;
+            }
+            let second = self.ranks.peek().map(|second| second.0);
+            if let Some((rendered, hits)) =
+                queue.take_run(|time| second.is_none_or(|second| (section, time, lane) < second))
+            {
+                bytes += self.output.push(section.file, rendered, hits)?;
+                continue;
+            }
+            if queue.ends_file {
+                self.output.files[section.file].limit = 0;
+            }
+            queue.is_ranked = false;
+            first = self.ranks.pop();
         }
         self.output.flush()?;
         if self.ranks.is_empty() {
@@ -163,30 +192,49 @@ impl Queue {
         self.newest
     }
 
-    fn take(&mut self) -> Option<&[u8]> {
-        let (Rendered { hits, text, .. }, _) = self.turns.front()?;
-        let start = hits[..self.written].last().map_or(0, |previous| previous.text_end);
-        let end = hits.get(self.written)?.text_end;
-        self.written += 1;
-        Some(&text[start..end])
+    /// Takes the next hits of the first turn, as far as their times are due.
+    fn take_run(&mut self, is_due: impl Fn(Timestamp) -> bool) -> Option<(&Rendered, Range<usize>)> {
+        let (rendered, _) = self.turns.front()?;
+        let (first, is_due) = (self.written, |hit: &Hit| is_due(hit.time.max(self.newest)));
+        // The times rise. A run is usually either the whole turn, or short.
+        self.written = match rendered.hits.last().is_some_and(is_due) {
+            true => rendered.hits.len(),
+            false => first + 1 + rendered.hits[first + 1..].iter().take_while(|hit| is_due(hit)).count(),
+        };
+        Some((rendered, first..self.written))
     }
 }
 
 impl Output<'_> {
-    fn push(&mut self, file: usize, text: &[u8]) -> io::Result<()> {
+    /// Writes those of these hits that the file still takes. Returns the bytes of all of them.
+    fn push(&mut self, file: usize, rendered: &Rendered, hits: Range<usize>) -> io::Result<usize> {
         if file != self.file || self.buffer.len() >= WRITE_BYTES {
             self.flush()?;
             self.file = file;
         }
         self.begin_files(file + 1)?;
-        match &mut self.files[file] {
-            File { limit: 0, .. } => {}
-            File { skip: 0, limit, .. } => {
-                *limit -= 1;
-                self.records += 1;
-                self.buffer.extend_from_slice(text);
-            }
-            File { skip, .. } => *skip -= 1,
+        let File { skip, limit, .. } = &mut self.files[file];
+        let skipped = (hits.len() as u64).min(*skip);
+        let taken = (hits.len() as u64 - skipped).min(*limit);
+        *skip -= skipped;
+        *limit -= taken;
+        self.records += taken;
+        let position = |hit: usize| rendered.hits[..hit].last().map_or(0, |previous| previous.text_end);
+        let first = hits.start + skipped as usize;
+        self.write(&rendered.text, position(first)..position(first + taken as usize))?;
+        Ok(position(hits.end) - position(hits.start))
+    }
+
+    fn write(&mut self, text: &Spool, part: Range<usize>) -> io::Result<()> {
+        let mut scratch = Vec::new();
+        if part.len() < UNCOPIED_BYTES {
+            self.buffer.extend_from_slice(text.get(part, &mut scratch)?);
+            return Ok(());
+        }
+        self.flush()?;
+        let step = if text.is_in_memory() { part.len() } else { WRITE_BYTES };
+        for start in part.clone().step_by(step) {
+            (self.sink)(self.file, text.get(start..part.end.min(start + step), &mut scratch)?)?;
         }
         Ok(())
     }

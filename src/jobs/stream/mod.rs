@@ -1,4 +1,4 @@
-//! Gives the records of files that `--from`, `--to`, `--key`, `--where` and a bookmark choose, in the order of these files.
+//! Gives the records of files in the order of these files. `--from`, `--to`, `--key`, `--where` and a bookmark choose among them.
 //!
 //! | module | content |
 //! |---|---|
@@ -11,8 +11,8 @@
 //! | `verdict` | finds the faults of each turn |
 //! | `tables` | judges the rows of tables whose logs change |
 //!
-//! `fs` says which records a file has, and `reader` reads them. Without these flags, `cat` and `tail` read the files of `fs`
-//! instead. The exception is `cat` of a table that a running broker may change.
+//! The caller says which records each file has, and `reader` reads them. Partitions that are printed one after the other are read
+//! in *waves*, which share their round trips.
 //!
 //! Arrow is a stream like the others. The schemas that count for its columns are found before the first record is written.
 
@@ -27,6 +27,5 @@ mod tables;
 mod verdict;
 
 pub(crate) use lanes::Lanes;
-pub(crate) use merge::Sink;
 pub(crate) use request::{Request, Start};
 pub(crate) use session::run;

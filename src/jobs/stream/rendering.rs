@@ -11,9 +11,12 @@ use crate::log::transactions::events::TxnEvent;
 use crate::query::columns::{RowWriter, Types};
 use crate::query::condition::Condition;
 use crate::reader::work::{InBatch, Order, Work};
+use crate::storage::files::unpacked::UnpackedFiles;
 use crate::units::{Offset, Timestamp};
+use crate::view::caches::spool::{HUGE_BYTES, Spool};
+use crate::view::find::passing::Filter;
 use crate::view::formats::format::Format;
-use crate::view::records::visible::{BatchDamage, Visible};
+use crate::view::records::visible::{BatchDamage, BatchReader, Visible, Visited};
 
 /// The memory for one turn of all partitions together, and the limits for each.
 const ROUND_BYTES: usize = 32 << 20;
@@ -22,6 +25,8 @@ const MAX_TURN_BYTES: usize = 2 << 20;
 /// Between two batches a turn ends sooner, since nothing has to be unpacked again.
 const USUAL_ROUND_BYTES: usize = 6 << 20;
 const MIN_USUAL_TURN_BYTES: usize = 32 << 10;
+/// A turn has room for so much more, since its last batch is finished.
+const LAST_BATCH_BYTES: usize = 32 << 10;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
 pub(super) struct Rendering<'a> {
@@ -33,6 +38,10 @@ pub(super) struct Rendering<'a> {
     pub(super) sharing: Option<usize>,
     pub(super) shape: Shape<'a>,
     pub(super) split: Option<&'a Split>,
+    /// See [`Request::keeps_aborted_batches`](super::Request::keeps_aborted_batches).
+    pub(super) keeps_aborted_batches: bool,
+    /// Takes the output of a huge batch.
+    pub(super) room: &'a Arc<UnpackedFiles>,
 }
 
 /// The output for a chosen record.
@@ -47,7 +56,7 @@ pub(super) enum Shape<'a> {
 /// The output of a turn.
 pub(super) struct Rendered {
     pub(super) hits: Vec<Hit>,
-    pub(super) text: Vec<u8>,
+    pub(super) text: Spool,
     /// The number of the file's records, whether they are chosen or not, and the largest of their times.
     pub(super) records: u64,
     pub(super) newest: Timestamp,
@@ -72,6 +81,18 @@ impl Rendered {
     pub(super) const fn memory_bytes(&self) -> usize {
         self.text.len() + self.hits.len() * size_of::<Hit>()
     }
+
+    /// Returns a function that takes back all that is added from now on.
+    fn undo(&self) -> impl Fn(&mut Self) + use<> {
+        let (hits, text, earlier) =
+            (self.hits.len(), self.text.len(), (self.records, self.newest, self.first_time));
+        move |out| {
+            out.hits.truncate(hits);
+            out.text.truncate(text);
+            (out.records, out.newest, out.first_time) = earlier;
+            out.unfinished = None;
+        }
+    }
 }
 
 impl Work for Rendering<'_> {
@@ -91,7 +112,7 @@ impl Work for Rendering<'_> {
         let lanes = self.sharing.unwrap_or(partitions);
         Rendered {
             hits: Vec::new(),
-            text: Vec::new(),
+            text: Spool::new(self.room.clone()),
             records: 0,
             newest: BEFORE_ALL,
             first_time: None,
@@ -117,18 +138,38 @@ impl Work for Rendering<'_> {
             }
             Shape::OfLane | Shape::Blank => None,
         };
-        let mut result = None;
-        let damage = InBatch { reader, workspace, ..input }
-            .visit(|records| result = Some(self.add_records(lane, format, rows.as_ref(), records, out)))?;
-        let is_shown = result.transpose().map_err(|error| reader.error(error))?.is_some();
-        if self.split.is_some_and(|split| split.is_indexed) && (is_shown || batch.header.is_control) {
+        let undo = out.undo();
+        let mut visit = |reader: &BatchReader<'_>| {
+            undo(out);
+            reader.visit(batch, &mut workspace.decoder, |records| {
+                let is_empty = records.stored().is_empty();
+                let added = self.add_records(lane, format, rows.as_ref(), records, input.end, out);
+                // A batch shows no record unless all of its records can be read.
+                records.is_readable_to_end();
+                added.map(|()| is_empty)
+            })
+        };
+        // A filter counts its failures, so it must see each record once.
+        let takes_all = self.condition.takes_all();
+        let Visited { result, damage } =
+            if takes_all { reader.optimistically(visit)? } else { visit(reader)? };
+        let is_empty = result.transpose().map_err(|error| reader.error(error))?;
+        if is_empty.is_none() {
+            undo(out);
+        }
+        if self.split.is_some_and(|split| split.is_indexed) && (is_empty.is_some() || batch.header.is_control)
+        {
             out.transactions.extend(TxnEvent::of(batch, &mut workspace.decoder, &reader.segment.limits()));
         }
-        // A range of batches keeps its markers.
-        if format.is_of_batches()
-            && (out.hits.len() > hits_before || batch.header.is_control && self.condition.takes_all())
-        {
-            out.text.extend_from_slice(reader.batch_output(batch, position, workspace)?);
+        // A range of batches keeps its markers, and the batches that the cleaner has emptied. Two splits may share such a batch.
+        let is_kept = match is_empty {
+            Some(is_empty) => is_empty && self.split.is_none() && lane.records.filter == Filter::Everything,
+            None => damage.is_none() && (batch.header.is_control || self.keeps_aborted_batches),
+        };
+        if format.is_of_batches() && (out.hits.len() > hits_before || takes_all && is_kept) {
+            out.text
+                .push(reader.batch_output(batch, position, workspace)?)
+                .map_err(|error| reader.error(error))?;
             out.hits.truncate(hits_before);
             out.hits.push(Hit {
                 time: out.newest,
@@ -137,6 +178,11 @@ impl Work for Rendering<'_> {
             });
         }
         Ok(damage)
+    }
+
+    /// A search for a key needs long pieces, since each becomes a stretch of the index of keys.
+    fn fullness(&self, out: &Rendered) -> Option<f64> {
+        self.condition.key().is_none().then(|| out.memory_bytes() as f64 / out.turn_bytes as f64)
     }
 
     fn is_full(&self, out: &Rendered) -> bool {
@@ -181,15 +227,25 @@ impl Rendering<'_> {
         lane: &Lane,
         format: Format,
         rows: Option<&RowWriter<'_>>,
-        records: Visible<'_>,
+        records: &mut Visible<'_>,
+        end: Offset,
         out: &mut Rendered,
     ) -> std::io::Result<()> {
         let renderer = &lane.records.view.renderer;
         let mut chooser = self.condition.chooser(renderer);
         // Each of a thousand partitions may wait with a large batch. Its rest is then unpacked again in the next turn.
         let may_wait = self.order == Order::Interleaved || lane.records.view.partition.makes_segments();
-        let may_stop_within = may_wait && !format.is_of_batches();
-        for record in records.filter(|record| lane.records.filter.passes(renderer, record)) {
+        let mut may_stop_within = may_wait && !format.is_of_batches();
+        if rows.is_none() && records.uncompressed_len() > HUGE_BYTES {
+            // Unpacking it for each turn would take quadratic time.
+            may_stop_within = false;
+            out.text.expect_huge();
+        } else if out.hits.is_empty() && self.condition.takes_all() && format != Format::Blank {
+            out.text.reserve(out.turn_bytes + LAST_BATCH_BYTES);
+        }
+        for record in
+            records.filter(|record| record.offset < end && lane.records.filter.passes(renderer, record))
+        {
             if may_stop_within && out.memory_bytes() >= out.max_bytes {
                 out.unfinished = Some(record.offset);
                 break;
@@ -199,8 +255,8 @@ impl Rendering<'_> {
             out.first_time.get_or_insert(out.newest);
             if chooser.takes(&record) {
                 match rows {
-                    Some(rows) => rows.push(&record, &mut out.text)?,
-                    None => renderer.try_render(format, &record, &mut out.text)?,
+                    Some(rows) => rows.push(&record, out.text.in_memory())?,
+                    None => out.text.push_record(renderer, format, &record)?,
                 }
                 out.hits.push(Hit { time: out.newest, offset: record.offset, text_end: out.text.len() });
             }

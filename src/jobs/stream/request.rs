@@ -21,6 +21,8 @@ pub(crate) struct Request<'a> {
     pub(crate) new_files: &'a (dyn Fn() -> Vec<SelectedFile> + Sync),
     /// Whether the files that grow are read without an end.
     pub(crate) follows: bool,
+    /// Whether a format of whole batches has those of aborted transactions, as the file `log` has.
+    pub(crate) keeps_aborted_batches: bool,
     /// With these, the output is rows for an Arrow stream.
     pub(crate) types: Option<&'a Types>,
     /// The split that `files` and `bounds` stand for.

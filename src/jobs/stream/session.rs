@@ -16,7 +16,6 @@ use crate::jobs::bookmark::{Bookmark, Step};
 use crate::jobs::faults::Faults;
 use crate::jobs::status::Reading;
 use crate::log::gap::Gap;
-use crate::log::source::on_demand::Reads;
 use crate::opened::hints;
 use crate::opened::key_partitions;
 use crate::opened::selected::SelectedFile;
@@ -34,6 +33,8 @@ use crate::view::find::table;
 
 /// Partitions that are printed one after the other are read in waves of about this many offsets, which share their round trips.
 const WAVE_OFFSETS: u64 = 1 << 16;
+/// So much output is written after each turn, if it is due.
+const MIN_WRITE_BYTES: usize = 64 << 10;
 
 struct Session<'a> {
     opened: Opened<'a>,
@@ -89,14 +90,8 @@ pub(crate) fn run(
     if !lanes.iter().any(|lane| lane.rows().is_some()) {
         opened.source.begin_scan();
     }
-    // The search for the last records reads them twice. A table for a program is filled faster from large fetches.
-    let takes_one_pass = matches!((files, request.start), ([file], Start::After(_)) if file.takes_one_pass);
-    if takes_one_pass && request.limit == u64::MAX && !request.follows && !request.is_for_program() {
-        opened.source.expect_reads(Reads::Once);
-    }
-    // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
-    let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section())
-        && !lanes.iter().any(|lane| lane.format.is_of_batches());
+    // Threads can share one partition only if no other is merged with it.
+    let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section());
     let order = if is_divisible && !request.follows { Order::Consecutive } else { Order::Interleaved };
     let work = Rendering {
         condition,
@@ -105,6 +100,8 @@ pub(crate) fn run(
         sharing: None,
         shape: types.map_or(if request.only_counts { Shape::Blank } else { Shape::OfLane }, Shape::Rows),
         split,
+        keeps_aborted_batches: request.keeps_aborted_batches,
+        room: &opened.source.pool().unpacked,
     };
     let mut session = Session {
         opened,
@@ -175,8 +172,15 @@ impl Session<'_> {
         let mut pieces = Vec::new();
         for ((number, lane), plan) in (first_lane..).zip(&new).zip(plans) {
             self.merge.add_lane(lane.section());
-            let Ok(plan) = plan.inspect_err(|gap| self.verdict.faults.add(gap.to_string())) else { continue };
-            self.verdict.add_plan(&plan, &lane.records.filter)?;
+            let faults = self.verdict.faults.count();
+            match &plan {
+                Ok(plan) => self.verdict.add_plan(plan, &lane.records.filter)?,
+                Err(gap) => self.verdict.faults.add(gap.to_string()),
+            }
+            if self.ends_at_faults(lane) && self.verdict.faults.count() > faults {
+                self.merge.end_file(lane.file);
+            }
+            let Ok(plan) = plan else { continue };
             if let Some(Err(change)) = self.request.split.map(|split| split.check(self.opened, &plan)) {
                 self.verdict.faults.add(change.to_string());
             }
@@ -189,6 +193,12 @@ impl Session<'_> {
             }
         }
         Ok(pieces)
+    }
+
+    /// With `on_damage=error`, a file ends at its first fault, as in a mount. The positions of a bookmark or a follower must
+    /// not pass records that were left out, so there the other partitions go on.
+    fn ends_at_faults(&self, lane: &Lane) -> bool {
+        lane.records.view.scope.fail_on_damage && self.bookmark.is_none() && !self.request.follows
     }
 
     fn is_endless(&self, lane: &Lane) -> bool {
@@ -248,8 +258,7 @@ impl Session<'_> {
     fn check_topics(&mut self) {
         let tree = self.opened.source.tree();
         for of_file in self.work.lanes.read().chunk_by(|one, next| one.file == next.file) {
-            let view = &of_file[0].records.view;
-            self.verdict.faults.add_gaps(view, tree.archive_gaps());
+            let (view, faults) = (&of_file[0].records.view, self.verdict.faults.count());
             if let Some(topic) = &self.merged_topics[of_file[0].file] {
                 self.verdict.faults.add_gaps(view, &topic_gaps::of_topic(self.opened, &tree, topic));
             } else {
@@ -261,6 +270,11 @@ impl Session<'_> {
                 );
                 self.verdict.faults.add_gaps(view, &beside);
             }
+            if self.ends_at_faults(&of_file[0]) && self.verdict.faults.count() > faults {
+                self.merge.end_file(of_file[0].file);
+            }
+            // An archive that is cut off still has its first records.
+            self.verdict.faults.add_gaps(view, tree.archive_gaps());
         }
         if let Some(gap) = self.bookmark.as_mut().and_then(Bookmark::take_vanished) {
             self.verdict.faults.add(gap.to_string());
@@ -351,13 +365,18 @@ impl Session<'_> {
 
     /// A partition that is ahead of the others gets no turn.
     fn read_wave(&mut self, mut pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
-        let work = Rendering { sharing: Some(pieces.len()), ..*self.work };
-        let lanes = pieces.len();
+        // The pieces of one partition share the memory too, so that more threads take no more.
+        let is_split = self.work.order == Order::Consecutive;
+        let lanes = pieces.len().max(if is_split { rounds::crew(self.opened, 1).waiting } else { 1 });
+        let work = Rendering { sharing: Some(lanes), ..*self.work };
         let mut endless = Vec::new();
         while !pieces.is_empty() && !self.is_done() {
             pieces.retain(|piece| self.wants(piece.lane));
             let mut due =
                 Vec::from_iter(pieces.extract_if(.., |piece| self.merge.has_room(piece.lane, lanes)));
+            if due.is_empty() {
+                self.write_due()?;
+            }
             rounds::round(self.opened, &work, &mut due, self)?;
             for piece in due {
                 match piece.progress {
@@ -369,16 +388,21 @@ impl Session<'_> {
                 }
             }
         }
+        self.write_due()?;
         Ok(endless)
     }
 
-    /// Only a command without an end saves its bookmark on the way.
     fn write_due(&mut self) -> anyhow::Result<()> {
+        self.write_some(usize::MAX)
+    }
+
+    /// Only a command without an end saves its bookmark on the way.
+    fn write_some(&mut self, most_bytes: usize) -> anyhow::Result<()> {
         // A command that follows new records never ends, so it reports deleted offsets at once.
         if self.request.follows {
             self.verdict.faults.flush();
         }
-        let steps = self.merge.write_due()?;
+        let steps = self.merge.write_due(most_bytes)?;
         let Some(bookmark) = &mut self.bookmark else { return Ok(()) };
         steps.into_iter().for_each(|step| bookmark.advance(step));
         if self.request.follows { bookmark.save_if_due() } else { Ok(()) }
@@ -423,13 +447,21 @@ impl Receiver<Rendered> for Session<'_> {
             bookmark.hold(piece.lane);
         }
         let step = Step::of(piece, &turn);
+        // The last turn of a round makes all of its records due. The other threads would wait if they were written at once.
+        let reads_all = self.request.limit == u64::MAX && !self.request.follows;
+        let most_bytes = if reads_all { turn.output.text.len().max(MIN_WRITE_BYTES) } else { usize::MAX };
         self.merge.add(piece.lane, turn.output, step);
-        self.failed.extend((piece.progress == Progress::Failed).then_some(piece.lane));
+        if piece.progress == Progress::Failed {
+            self.failed.insert(piece.lane);
+            if self.ends_at_faults(&lane) {
+                self.merge.end_file_after(piece.lane);
+            }
+        }
         if piece.is_last && !piece.is_open() || !self.wants(piece.lane) {
             self.merge.close(piece.lane);
         }
         // New records are merged when their round has ended.
-        if self.has_caught_up { Ok(()) } else { self.write_due() }
+        if self.has_caught_up { Ok(()) } else { self.write_some(most_bytes) }
     }
 
     fn wants(&self, lane: usize) -> bool {

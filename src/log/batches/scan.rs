@@ -253,6 +253,12 @@ impl<F: ReadAt> Scanner<F> {
         self
     }
 
+    /// Sizes the reads for a scan of about so many bytes.
+    pub(crate) const fn expecting(mut self, bytes: u64) -> Self {
+        self.window.expected_end = self.at.position.0.saturating_add(bytes);
+        self
+    }
+
     /// Continues at another place. Bytes in memory are kept.
     pub fn go_to(&mut self, start: Start) {
         self.at = start;

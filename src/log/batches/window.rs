@@ -19,6 +19,8 @@ pub(in crate::log) struct Window {
     start: u64,
     /// The size of the last read.
     wanted: usize,
+    /// The position at which the scan will probably stop. Bytes that are read beyond it are wasted.
+    pub(super) expected_end: u64,
 }
 
 impl Window {
@@ -36,8 +38,13 @@ impl Window {
             0
         };
         self.wanted = self.wanted.saturating_mul(2).clamp(FIRST, CHUNK);
+        let mut size = self.wanted;
+        if position < self.expected_end {
+            size = ((self.expected_end - position).min(CHUNK as u64) as usize + FIRST).min(CHUNK);
+            self.wanted = 0;
+        }
         self.start = position;
-        memory::resize(&mut self.bytes, len.max(self.wanted)).inspect_err(|_| self.bytes.clear())?;
+        memory::resize(&mut self.bytes, len.max(size)).inspect_err(|_| self.bytes.clear())?;
         let read = read_full(file, &mut self.bytes[keep..], position + keep as u64)?;
         self.bytes.truncate(keep + read);
         progress::count_input(Input::Segment, read);

@@ -13,7 +13,7 @@ use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
 use crate::log::source::on_demand::{
-    Detail, KnownCompaction, Lasting, LogHistory, OnDemand, Reads, Recheck, UnlistedRuns,
+    Detail, KnownCompaction, Lasting, LogHistory, OnDemand, Recheck, UnlistedRuns,
 };
 use crate::storage::files::horizon::Horizon;
 use crate::threads::side_by_side::Crew;
@@ -202,15 +202,6 @@ impl Partition {
     /// See [`OnDemand::release`].
     pub(crate) fn release(&self, offsets: Range<Offset>) {
         self.on_demand().inspect(|source| source.release(&self.info, offsets));
-    }
-
-    /// Like [`Self::release`], but only for a command that reads once. In a mount, other programs may need these records.
-    pub(crate) fn release_if_read_once(&self, offsets: Range<Offset>) {
-        if self.on_demand().is_some_and(|source| source.expected_reads() == Reads::Once) {
-            self.release(offsets);
-            // Only a mount has caches to clear of these segments.
-            self.shared.listings.take_gone();
-        }
     }
 
     /// Returns the segments that may have these offsets, up to the current end of the log. `listed` is the caller's listing. The

@@ -14,13 +14,13 @@ use crate::view::formats::format::Format;
 use crate::view::formats::renderer::Renderer;
 
 /// More output than this goes to a file. Batches that brokers accept by default decode to far less.
-pub(in crate::view) const HUGE_BYTES: usize = 24 * 1024 * 1024;
+pub(crate) const HUGE_BYTES: usize = 24 * 1024 * 1024;
 /// Output is written to the file in pieces of this size.
 const PIECE_BYTES: usize = 1024 * 1024;
 
 /// A sequence of bytes. The first ones may be in a file.
 #[derive(Debug)]
-pub(in crate::view) struct Spool {
+pub(crate) struct Spool {
     /// `None` once writing has failed.
     files: Option<Arc<UnpackedFiles>>,
     file: Option<SetAside>,
@@ -34,12 +34,12 @@ pub(in crate::view) struct Spool {
 
 impl Spool {
     /// Creates a spool for output of unknown size.
-    pub(in crate::view) const fn new(files: Arc<UnpackedFiles>) -> Self {
+    pub(crate) const fn new(files: Arc<UnpackedFiles>) -> Self {
         Self { files: Some(files), file: None, written: 0, rest: Vec::new(), rest_limit: HUGE_BYTES }
     }
 
     /// Creates a spool for output that is known to be huge.
-    pub(in crate::view) fn in_file(files: Arc<UnpackedFiles>) -> Self {
+    pub(crate) fn in_file(files: Arc<UnpackedFiles>) -> Self {
         Self { rest_limit: PIECE_BYTES, ..Self::new(files) }
     }
 
@@ -48,8 +48,22 @@ impl Spool {
         Ok(Self { file: Some(files.set_aside(bytes)?), written: bytes.len(), ..Self::in_file(files.clone()) })
     }
 
-    pub(in crate::view) const fn len(&self) -> usize {
+    pub(crate) const fn len(&self) -> usize {
         self.written + self.rest.len()
+    }
+
+    /// Moves the output to a file from its first megabyte on.
+    pub(crate) const fn expect_huge(&mut self) {
+        self.rest_limit = PIECE_BYTES;
+    }
+
+    pub(crate) const fn is_in_memory(&self) -> bool {
+        self.written == 0
+    }
+
+    /// Returns the last bytes, for a caller that appends to them.
+    pub(crate) const fn in_memory(&mut self) -> &mut Vec<u8> {
+        &mut self.rest
     }
 
     /// Returns the bytes if none of them is in a file, and otherwise the spool.
@@ -58,7 +72,7 @@ impl Spool {
     }
 
     /// Appends bytes. Many of them go to the file without a copy in memory.
-    pub(in crate::view) fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.rest.len() + bytes.len() > self.rest_limit && self.flush() && self.write(bytes) {
             return Ok(());
         }
@@ -67,16 +81,16 @@ impl Spool {
         Ok(())
     }
 
-    pub(super) fn reserve(&mut self, len: usize) {
+    pub(crate) fn reserve(&mut self, len: usize) {
         self.rest.reserve_exact(len);
     }
 
-    pub(super) fn shrink_to_fit(&mut self) {
+    pub(crate) fn shrink_to_fit(&mut self) {
         self.rest.shrink_to_fit();
     }
 
     /// Keeps the first `len` bytes.
-    pub(super) fn truncate(&mut self, len: usize) {
+    pub(crate) fn truncate(&mut self, len: usize) {
         if len < self.written {
             // The file can only grow at its end, so it takes no more bytes.
             self.written = len;
@@ -87,7 +101,7 @@ impl Spool {
 
     /// Appends a record in `format`.
     #[inline]
-    pub(in crate::view) fn push_record(
+    pub(crate) fn push_record(
         &mut self,
         renderer: &Renderer,
         format: Format,
@@ -105,11 +119,7 @@ impl Spool {
 
     /// Returns the bytes `part`, which must exist. Reads them into `scratch` unless they are in memory.
     #[inline]
-    pub(in crate::view) fn get<'a>(
-        &'a self,
-        part: Range<usize>,
-        scratch: &'a mut Vec<u8>,
-    ) -> io::Result<&'a [u8]> {
+    pub(crate) fn get<'a>(&'a self, part: Range<usize>, scratch: &'a mut Vec<u8>) -> io::Result<&'a [u8]> {
         if part.start >= self.written {
             return self.in_rest(&part);
         }
@@ -119,7 +129,7 @@ impl Spool {
     }
 
     /// Fills `buffer` with the bytes from `at` on, which must exist.
-    pub(in crate::view) fn read(&self, at: usize, buffer: &mut [u8]) -> io::Result<()> {
+    pub(crate) fn read(&self, at: usize, buffer: &mut [u8]) -> io::Result<()> {
         let in_rest = self.in_rest(&(at..at + buffer.len()))?;
         let (front, back) = buffer.split_at_mut(buffer.len() - in_rest.len());
         back.copy_from_slice(in_rest);

@@ -5,7 +5,6 @@
 
 mod parts;
 mod places;
-pub(crate) mod remaining;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,17 +18,16 @@ use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
-use crate::view::caches::spool::HUGE_BYTES;
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::ahead::{BlockToRender, Reader};
 use crate::view::files::measuring::Goal;
 use crate::view::files::progress::Progress;
 use crate::view::files::record_file::parts::{NextPart, Part, Parts};
-use crate::view::files::record_file::remaining::Printed;
 use crate::view::files::render::Edge;
 use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::CorruptBytes;
 use crate::view::scope::{Effort, Isolation};
 
 /// A file with the records between two offsets, or from one offset to the log's end, in one format.
@@ -280,17 +278,6 @@ impl RecordFile {
     /// # Errors
     /// If a segment can't be read. [`ViewError::Damaged`] at damage, if the user has asked for errors there.
     pub fn read(&self, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), ViewError> {
-        self.read_noting(at, len, out, None)
-    }
-
-    /// With `printed`, it reads on to the end of a block, and notes that place even if it fails later.
-    fn read_noting(
-        &self,
-        at: u64,
-        len: usize,
-        out: &mut ReplyBytes,
-        mut printed: Option<&mut Printed>,
-    ) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out.own());
         let snapshot = &self.snapshot()?;
         let _horizon = self.view.partition.read_ahead_until(self.current_end(snapshot));
@@ -303,7 +290,7 @@ impl RecordFile {
             let next = at + (out.len() + len - goal) as u64;
             let was_final = known.is_some() || Self::is_final(snapshot, &part);
             if known.is_none_or(|known| part_start + known > next) {
-                match self.read_part(snapshot, &part, next - part_start, goal, out, printed.as_deref_mut()) {
+                match self.read_part(snapshot, &part, next - part_start, goal, out) {
                     // If the segment was sealed meanwhile, first read the records that came before that. If not,
                     // nothing behind it may be read yet.
                     Ok(PartRead::Ended) if !was_final => {
@@ -406,7 +393,6 @@ impl RecordFile {
         at: u64,
         goal: usize,
         out: &mut ReplyBytes,
-        mut printed: Option<&mut Printed>,
     ) -> Result<PartRead, ViewError> {
         let (map, format) = (&part.map, self.format);
         if !part.is_entered.swap(true, Ordering::Relaxed) {
@@ -435,14 +421,9 @@ impl RecordFile {
             let below = in_file.block.last().next().min(self.current_end(snapshot));
             part.continuity.check_within_segment(&self.view.partition, below)?;
             let from = to_index(at - in_file.start);
-            let room =
-                if printed.is_some() && in_file.len() <= HUGE_BYTES { usize::MAX } else { goal - out.len() };
-            let to = to_index(end - in_file.start).min(from.saturating_add(room));
+            let to = to_index(end - in_file.start).min(from.saturating_add(goal - out.len()));
             map.share(snapshot, format, &in_file, from..to, out)?;
             at += (to - from) as u64;
-            if let Some(printed) = &mut printed {
-                printed.0 = (at == end).then_some(below);
-            }
             if at == in_file.end {
                 in_file.block.count_as_passed();
             }
@@ -453,8 +434,7 @@ impl RecordFile {
     /// Returns the offset behind the damage at which a read of a map's byte `at` must fail.
     fn failure_at(&self, snapshot: &Snapshot, map: &SegmentMap, at: u64) -> Option<Offset> {
         let blocks = self.view.scope.fail_on_damage.then(|| map.behind_damage_at(self.format, at))?;
-        let is_in_file =
-            |one: &&BlockInFile| self.start < one.block.base() && self.goes_on_after(snapshot, one.before);
+        let is_in_file = |one: &&BlockInFile| self.passes(snapshot, one.before, one.block.base());
         blocks.iter().rfind(is_in_file).map(|one| one.block.base())
     }
 
@@ -465,16 +445,18 @@ impl RecordFile {
             return Ok(true);
         }
         if map.ends_damaged() {
-            return Ok(self.view.scope.fail_on_damage && self.goes_on_after(snapshot, map.reached()));
+            return Ok(self.view.scope.fail_on_damage
+                && self.passes(snapshot, map.reached(), map.segment.next_segment_offset()));
         }
         let next = map.reached().map_or(part.from, Offset::next).max(part.from);
         Ok(!self.is_within_segment
             && self.view.fails_behind(&map.segment, &(next..self.current_end(snapshot)))?)
     }
 
-    /// Whether offsets after `last` belong to the file.
-    fn goes_on_after(&self, snapshot: &Snapshot, last: Option<Offset>) -> bool {
-        last.is_none_or(|last| last.next() < self.current_end(snapshot))
+    /// Whether the file passes corrupt bytes between the offsets `last` and `next`.
+    fn passes(&self, snapshot: &Snapshot, last: Option<Offset>, next: Offset) -> bool {
+        CorruptBytes(last.map_or(Offset(i64::MIN), Offset::next)..next)
+            .lie_in(&(self.start..self.current_end(snapshot)))
     }
 
     /// Returns the position at which the file ends in this block, or the end of the block.

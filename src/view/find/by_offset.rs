@@ -8,6 +8,7 @@ use crate::view::files::measuring::Goal;
 use crate::view::formats::format::Format;
 use crate::view::formats::record_json::RecordPlace;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::CorruptBytes;
 
 impl Snapshot {
     /// Calls `visit` with the record at `offset`. Returns `None` if there is no visible record: the offset is outside
@@ -78,12 +79,12 @@ impl Snapshot {
             }
             let mut next = Offset(i64::MIN);
             for block in map.blocks() {
-                if block.is_after_damage() && block.base() > from && next < to {
+                if block.is_after_damage() && CorruptBytes(next..block.base()).lie_in(&(from..to)) {
                     return Err(damaged(&map.segment, block.base()));
                 }
                 next = block.last().next();
             }
-            if map.ends_damaged() && next < to && segment.next_segment_offset() > from {
+            if map.ends_damaged() && CorruptBytes(next..segment.next_segment_offset()).lie_in(&(from..to)) {
                 return Err(damaged(&map.segment, segment.next_segment_offset()));
             }
         }

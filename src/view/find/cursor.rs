@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use crate::format::batch::{Batch, Header};
 use crate::log::LogError;
-use crate::log::batches::scan::Start;
+use crate::log::batches::scan::{Damage, Start};
 use crate::log::gap::{Cause, Gap};
-use crate::log::partition::{Continuity, LocatedBatch, Partition};
+use crate::log::partition::{ALL_OFFSETS, Continuity, LocatedBatch, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::threads::progress;
@@ -22,6 +22,7 @@ use crate::view::records::partition_view::PartitionView;
 use crate::view::records::scan::{Found, Scan};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::{BatchDamage, BatchReader, Visible};
+use crate::view::scope::CorruptBytes;
 
 /// How many bytes of the source are read before other threads get a turn.
 const STEP_BYTES: u64 = 4 * 1024 * 1024;
@@ -36,6 +37,10 @@ pub(crate) struct Cursor {
     pub(crate) end: Offset,
     /// The damage and the hole that the last read has passed.
     pub(crate) gaps: Vec<Gap>,
+    /// About so many bytes of the log will be read next; 0 if that is unknown.
+    pub(crate) expected_bytes: u64,
+    /// The first offset that was wanted.
+    start: Offset,
     at: Option<NextBatch>,
     /// The place of the last batch that was read.
     previous: Option<Start>,
@@ -93,12 +98,19 @@ impl Cursor {
             next: offsets.start,
             end: offsets.end,
             gaps: Vec::new(),
+            expected_bytes: 0,
+            start: offsets.start,
             at: None,
             previous: None,
             last: None,
             continuity,
             refetched: None,
         }
+    }
+
+    /// Spares the search for the first batch, which begins at `start`.
+    pub(crate) fn begin_at(&mut self, segment: Arc<Segment>, start: Start) {
+        self.at = Some(NextBatch { segment, start });
     }
 
     /// Goes on after a failed read, if retention or compaction explains it. Returns the offsets that retention has deleted,
@@ -319,15 +331,22 @@ impl Cursor {
         }
         let limit = snapshot.bound().min(snapshot.limit());
         let reader = snapshot.reader(segment, format, self.next..limit)?;
-        let mut scan = Scan::new(&reader, segment.scanner(file, len, start));
+        let mut scan = Scan::new(&reader, segment.scanner(file, len, start).expecting(self.expected_bytes));
+        // Only the next step tells which offsets they may hide.
+        let mut corrupt = Vec::new();
         loop {
-            let step = scan.step(|batch, position| self.take(&reader, batch, position, take))?;
+            let step = scan.step(|batch, position| {
+                self.pass_corrupt(&mut corrupt, segment, batch.header.first_known())?;
+                self.take(&reader, batch, position, take)
+            })?;
+            if matches!(step.found, Found::Limit | Found::End(_)) {
+                self.pass_corrupt(&mut corrupt, segment, ALL_OFFSETS.end)?;
+            }
             let is_enough = match step.found {
                 Found::Batch(taken) => taken?,
                 Found::Damage(damage) => {
-                    let problem = Problem::of_damage(&segment.path, &damage, Kind::of_fault(&damage.fault));
-                    self.pass(Gap::new(Cause::Damage, problem), segment, damage.expected)?;
-                    false
+                    corrupt.push(damage);
+                    continue;
                 }
                 Found::Limit => return Ok(Stop::Limit),
                 Found::End(tail) => {
@@ -350,6 +369,22 @@ impl Cursor {
                 return Ok(Stop::Enough);
             }
         }
+    }
+
+    /// Passes the corrupt bytes before the offset `next`. The search for the first batch may have met some that are no concern.
+    fn pass_corrupt(
+        &mut self,
+        all: &mut Vec<Damage>,
+        segment: &Segment,
+        next: Offset,
+    ) -> Result<(), ViewError> {
+        for damage in all.drain(..) {
+            if CorruptBytes(damage.expected..next).lie_in(&(self.start..ALL_OFFSETS.end)) {
+                let problem = Problem::of_damage(&segment.path, &damage, Kind::of_fault(&damage.fault));
+                self.pass(Gap::new(Cause::Damage, problem), segment, damage.expected)?;
+            }
+        }
+        Ok(())
     }
 
     /// Notes a gap before `offset`, and fails if the user has asked for that.

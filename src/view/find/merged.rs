@@ -26,7 +26,7 @@ pub use share::Share;
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
@@ -35,7 +35,6 @@ use parking_lot::Mutex;
 use crate::catalog::Tree;
 use crate::catalog::known_partitions::KnownPartitions;
 use crate::log::LogError;
-use crate::log::gap::Deletions;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::storage::files::memory;
@@ -70,8 +69,6 @@ pub struct Merged {
     rounds: Mutex<Rounds>,
     positions: Mutex<Positions>,
     backwards: Mutex<Backwards>,
-    /// See [`Self::pass_deletions`].
-    deleted: OnceLock<Arc<Mutex<Deletions>>>,
 }
 
 /// The rounds that have begun. All readers go through the same ones.
@@ -96,14 +93,7 @@ impl Merged {
             rounds: Mutex::new(Rounds { ends: starts.to_vec(), ..Rounds::default() }),
             positions: Mutex::new(Positions::new(starts)),
             backwards: Mutex::default(),
-            deleted: OnceLock::new(),
         }
-    }
-
-    /// Lets reads go on where retention has overtaken them, and adds the offsets that they miss to `deleted`. That changes the file's
-    /// bytes, so it is only for a command that reads the file once from its start.
-    pub(crate) fn pass_deletions(&self, deleted: &Arc<Mutex<Deletions>>) {
-        self.deleted.get_or_init(|| deleted.clone());
     }
 
     /// If the file grows, adds the partitions that are new in `tree`, from their first records on.
@@ -316,9 +306,7 @@ impl Merged {
     }
 
     fn reader_at(&self, at: u64) -> Reader {
-        let mut reader = self.positions.lock().reader_at(at, || self.shares());
-        reader.deleted = self.deleted.get().cloned();
-        reader
+        self.positions.lock().reader_at(at, || self.shares())
     }
 
     /// Like [`Reader::take`], but goes on in the next round. Returns `None` at the end of the file.

@@ -22,7 +22,7 @@ use crate::view::find::table::Rows;
 use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
-use crate::view::scope::{FETCH_COST, Isolation};
+use crate::view::scope::{CorruptBytes, FETCH_COST, Isolation};
 
 /// Selects records.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -298,7 +298,10 @@ impl Passing {
             Some(block) => block.is_after_damage(),
             None => map.ends_damaged(),
         };
-        if self.view.scope.fail_on_damage && is_damaged && gap_end > next {
+        // A walk within a block has passed the bytes before it.
+        let is_ahead = is_damaged && next <= gap_end;
+        let wanted = self.range.start..self.limit();
+        if self.view.scope.fail_on_damage && is_ahead && CorruptBytes(next..gap_end).lie_in(&wanted) {
             return Ok(Step::Damage(map.clone(), gap_end));
         }
         let Some(block) = block else {

@@ -10,10 +10,8 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 
 use crate::log::LogError;
-use crate::log::gap::Deletions;
 use crate::units::{Offset, Timestamp};
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
@@ -53,8 +51,6 @@ pub(super) struct Reader {
     weight: usize,
     /// The index of the partition that was loaded last, and how often in a row.
     streak: (usize, usize),
-    /// See [`Merged::pass_deletions`](super::Merged::pass_deletions).
-    pub(super) deleted: Option<Arc<Mutex<Deletions>>>,
 }
 
 /// The position in one partition.
@@ -98,7 +94,6 @@ impl Reader {
             heads: BinaryHeap::new(),
             weight: 0,
             streak: (0, 0),
-            deleted: None,
         }
     }
 
@@ -226,33 +221,6 @@ impl Reader {
 
     /// Renders the next records of a partition, if this round has any.
     fn load(&mut self, index: usize) -> Result<(), ViewError> {
-        loop {
-            match self.try_to_load(index) {
-                Err(ViewError::Log(LogError::Stale { .. })) if self.pass_deleted(index)? => {}
-                loaded => return loaded,
-            }
-        }
-    }
-
-    /// Moves to the start of a partition if retention has overtaken the reader, and if it may go on. Returns whether it has moved.
-    fn pass_deleted(&mut self, index: usize) -> Result<bool, LogError> {
-        let Some(deleted) = self.deleted.clone() else { return Ok(false) };
-        self.unload(index);
-        let (partitions, max_weight) = (self.cursors.len(), self.equal_part());
-        let cursor = &mut self.cursors[index];
-        let partition = cursor.share.partition();
-        let offsets = cursor.next.max(cursor.previous_end)..partition.log_start()?.min(cursor.end);
-        if offsets.is_empty() || !partition.has_running_broker() {
-            return Ok(false);
-        }
-        cursor.next = offsets.end;
-        deleted.lock().add(&partition.name, offsets);
-        cursor.restart();
-        cursor.begin_chunks(partitions, max_weight)?;
-        Ok(true)
-    }
-
-    fn try_to_load(&mut self, index: usize) -> Result<(), ViewError> {
         let max_weight = self.max_weight();
         let cursor = &mut self.cursors[index];
         if cursor.next >= cursor.end {
@@ -268,7 +236,6 @@ impl Reader {
         self.weight += rendered.as_ref().map_or(0, Rendered::weight);
         // Checked afterwards, since the log may change while it is read.
         share.records.check_from((*next).max(*previous_end))?;
-        share.partition().release_if_read_once(share.range().start..*next);
         Ok(())
     }
 
