@@ -29,6 +29,7 @@ mod lookalikes;
 pub(crate) mod reader;
 mod record;
 mod refusal;
+mod released;
 pub mod tsv;
 mod types;
 mod values;

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::log::batches::scan::Start;
 use crate::log::segment::Segment;
-use crate::reader::plan::count;
 use crate::units::{Offset, Position};
 
 /// The largest piece of a segment. Each costs a look-up, and a disk reads it without seeking.
@@ -71,15 +70,15 @@ fn cut_within(segment: &Segment, wanted: &Range<Offset>, bytes: u64) -> Option<S
     let len = segment.stored_len().ok().filter(|len| *len >= 2 * bytes)?;
     let end =
         if segment.is_active() { segment.end().ok()?.next_offset } else { segment.next_segment_offset() };
-    let rest = wanted.start.max(segment.min_offset())..wanted.end.min(end);
-    let mut step = (count(&(segment.min_offset()..end)) / (len / bytes)).max(1);
+    let (first, last) = (wanted.start.max(segment.min_offset()), wanted.end.min(end));
+    let mut step = (end.0.saturating_sub(segment.min_offset().0) / (len / bytes).cast_signed()).max(1);
     // Behind a large batch, or without entries in the index, the next place that can be found is further away.
-    while step + step / 2 < count(&rest) {
-        let start = segment.start_near(rest.start.plus(step.cast_signed())).ok()?;
-        if start.position > Position(0) && start.expected > rest.start {
+    while first.plus(step).plus(step / 2) < last {
+        let start = segment.start_near(first.plus(step)).ok()?;
+        if start.position > Position(0) && start.expected > first {
             return Some(start);
         }
-        step *= 2;
+        step = step.saturating_mul(2);
     }
     None
 }

@@ -434,10 +434,8 @@ fn on_damage_error_makes_commands_and_reads_fail() {
     let source = data.to_str().unwrap();
     let (code, printed, said) = run(&["cat", source, "seg-size/0/log.jsonl"]);
     assert_eq!((code, shown::records(&printed).len()), (Some(1), usize::try_from(first).unwrap()));
-    assert!(
-        said.contains("topicfs: seg-size/0/log.jsonl: ") && said.contains("on_damage is error"),
-        "{said}"
-    );
+    let place = format!("seg-size-0: not read from offset {first}: ");
+    assert!(said.contains(&place) && said.contains("on_damage is error"), "{said}");
     let (code, _, said) = run(&["tail", "-n", "70", source, "seg-size/0/log"]);
     assert!(code == Some(1) && said.contains("on_damage is error"), "{said}");
     let (code, printed, said) = run(&["ls", "-l", source, "seg-size/0"]);

@@ -6,4 +6,5 @@ mod head_tail;
 mod time_indexes;
 mod times;
 mod transactions;
+mod ways;
 mod wide;

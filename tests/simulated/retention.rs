@@ -210,10 +210,8 @@ fn plain_cat_goes_on_with_the_logs_whose_beginnings_have_expired_before_their_tu
     let cluster = SimulatedCluster::start(PARTITIONS, 0);
     // It is larger than the pipe, so the command waits in it.
     let mut expected = cluster.fill(0, 0..40, 100_000);
-    for partition in 1..PARTITIONS {
-        cluster.fill(partition, 0..7, 500_000);
-        expected += &cluster.fill(partition, 7..9, 0);
-    }
+    let fill = |partition| (cluster.fill(partition, 0..7, 500_000), cluster.fill(partition, 7..9, 0));
+    let later = Vec::from_iter((1..PARTITIONS).map(fill));
     let directory = tempfile::tempdir().unwrap();
     let script = format!("exec topicfs cat {} 't/*/log.tsv' 2> said", cluster.spec());
     let mut cat = sh(directory.path(), &script).stdout(Stdio::piped()).start();
@@ -223,7 +221,14 @@ fn plain_cat_goes_on_with_the_logs_whose_beginnings_have_expired_before_their_tu
     pipe.read_to_string(&mut output).unwrap();
     let status = cat.end().code();
     let said = std::fs::read_to_string(directory.path().join("said")).unwrap();
-    assert!(status == Some(1) && reported(&said) == 21 && output == expected, "{said}");
+    let mut lost = 0;
+    for (expired, kept) in &later {
+        // The command may have fetched the first records in time.
+        let fetched = Vec::from_iter(expired.split_inclusive('\n').take_while(|line| output.contains(line)));
+        lost += 7 - fetched.len() as i64;
+        expected += &(fetched.concat() + kept);
+    }
+    assert!(status == Some(1) && lost > 0 && reported(&said) == lost && output == expected, "{said}");
 }
 
 /// The search for late records of an expired period begins at the log start, which retention moves next.

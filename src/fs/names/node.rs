@@ -6,7 +6,6 @@
 
 use std::ffi::OsString;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::ops::Range;
 use std::sync::Arc;
 
 use crate::fs::names::grammar::RecordForm;
@@ -166,15 +165,6 @@ pub struct AllRecords {
 }
 
 impl AllRecords {
-    /// Returns the offsets of each partition.
-    pub(crate) fn offsets(&self) -> impl Iterator<Item = Range<Offset>> {
-        let end = |index| self.ends.as_ref().and_then(|ends| ends.get(index).copied());
-        self.starts
-            .iter()
-            .enumerate()
-            .map(move |(index, start)| *start..end(index).unwrap_or(Offset(i64::MAX)))
-    }
-
     /// See [`Records::begins_at_opening`].
     pub(crate) fn begins_at_opening(&self) -> bool {
         self.kind == AllKind::Tail && self.starts.iter().all(|start| is_at_opening(*start))
@@ -465,17 +455,6 @@ impl Node {
             Self::Of(_, Item::Records(Records { kind: RecordsKind::Log | RecordsKind::Tail, .. }))
                 | Self::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Log | AllKind::Tail, .. }))
         )
-    }
-
-    /// Returns the period of a file in `by-time`.
-    pub(crate) const fn period(&self) -> Option<Period> {
-        match self {
-            Self::Of(_, Item::Timed(PeriodFile { period, .. }))
-            | Self::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Period(period), .. })) => {
-                Some(*period)
-            }
-            _ => None,
-        }
     }
 
     /// Whether the node's path has `@decoded`.

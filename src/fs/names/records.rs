@@ -5,11 +5,13 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::{
-    AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, RecordsKind, is_at_opening,
+    AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, PeriodFile, RecordsKind,
+    is_at_opening,
 };
 use crate::fs::names::selection::{Coverage, NodeSelection};
 use crate::fs::names::walk::ExistingPath;
 use crate::opened::selected::SelectedFile;
+use crate::units::Period;
 use crate::view::find::passing::Passing;
 use crate::view::formats::format::Format;
 use crate::view::scope::Isolation;
@@ -131,6 +133,17 @@ impl Node {
             return false;
         };
         self.is_log() && *isolation == Isolation::ReadUncommitted
+    }
+
+    /// Returns the period of a file in `by-time`.
+    pub(crate) const fn period(&self) -> Option<Period> {
+        match self {
+            Self::Of(_, Item::Timed(PeriodFile { period, .. }))
+            | Self::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Period(period), .. })) => {
+                Some(*period)
+            }
+            _ => None,
+        }
     }
 
     pub(crate) const fn is_table(&self) -> bool {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::fs::call::Call;
 use crate::fs::names::node::{
-    AT_OPENING, AllItem, AllKind, FollowStart, Item, Node, PartitionKey, RecordsKind,
+    AT_OPENING, AllItem, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, RecordsKind,
 };
 use crate::log::partition::ALL_OFFSETS;
 use crate::units::{Offset, Period};
@@ -98,5 +98,16 @@ impl NodeSelection {
 
     pub(in crate::fs) const fn period(&self) -> Option<Period> {
         if let AllKind::Period(period) = self.kind { Some(period) } else { None }
+    }
+}
+
+impl AllRecords {
+    /// Returns the offsets of each partition.
+    pub(in crate::fs) fn offsets(&self) -> impl Iterator<Item = Range<Offset>> {
+        let end = |index| self.ends.as_ref().and_then(|ends| ends.get(index).copied());
+        self.starts
+            .iter()
+            .enumerate()
+            .map(move |(index, start)| *start..end(index).unwrap_or(Offset(i64::MAX)))
     }
 }

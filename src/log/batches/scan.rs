@@ -74,25 +74,6 @@ pub enum Tail {
     Bad(Damage),
 }
 
-impl Tail {
-    /// Whether these bytes may have been records. Zeros are preallocated space, unless offsets are missing before the next segment.
-    pub(crate) fn may_hide_records(&self, scan: Start) -> bool {
-        match self {
-            Self::Clean => false,
-            Self::Zero(zeros) => scan.is_sealed() && zeros.expected < scan.next_segment_offset,
-            Self::Torn(_) | Self::Bad(_) => true,
-        }
-    }
-
-    /// The bytes after the last batch; `None` for [`Self::Clean`].
-    pub const fn damage(&self) -> Option<&Damage> {
-        match self {
-            Self::Clean => None,
-            Self::Torn(damage) | Self::Zero(damage) | Self::Bad(damage) => Some(damage),
-        }
-    }
-}
-
 /// Why an entry is not a sound batch in its place.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {

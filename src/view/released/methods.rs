@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use crate::format::checkpoint::EpochEntry;
 use crate::format::record::Record;
-use crate::input::writer::{LineWriter, WriteError};
 use crate::log::segment::Segment;
 use crate::log::segment::times::Times;
 use crate::log::transactions::TransactionOutcomes;
@@ -230,18 +229,6 @@ impl Permits {
     #[deprecated = "the answer may be outdated at once"]
     pub fn are_taken(&self) -> bool {
         self.state.lock().taken > 0
-    }
-}
-
-#[doc(hidden)]
-impl LineWriter {
-    #[deprecated = "use `end_record`"]
-    pub fn finish(&mut self, now: Timestamp) -> Result<(), WriteError> {
-        let ended = self.end_record(now);
-        // `end_record` keeps the beginning of a line whose continuation was refused.
-        let is_lost = self.has_unfinished();
-        self.drop_unfinished();
-        ended.and(if is_lost { Err(WriteError::Ended) } else { Ok(()) })
     }
 }
 

@@ -3,9 +3,28 @@
 use std::io;
 
 use crate::format::batch::{PREFIX_LEN, Prefix};
-use crate::log::batches::scan::{Damage, Fault, Scanner, Tail};
+use crate::log::batches::scan::{Damage, Fault, Scanner, Start, Tail};
 use crate::log::batches::window::CHUNK;
 use crate::storage::files::ReadAt;
+
+impl Tail {
+    /// Whether these bytes may have been records. Zeros are preallocated space, unless offsets are missing before the next segment.
+    pub(crate) fn may_hide_records(&self, scan: Start) -> bool {
+        match self {
+            Self::Clean => false,
+            Self::Zero(zeros) => scan.is_sealed() && zeros.expected < scan.next_segment_offset,
+            Self::Torn(_) | Self::Bad(_) => true,
+        }
+    }
+
+    /// The bytes after the last batch; `None` for [`Self::Clean`].
+    pub const fn damage(&self) -> Option<&Damage> {
+        match self {
+            Self::Clean => None,
+            Self::Torn(damage) | Self::Zero(damage) | Self::Bad(damage) => Some(damage),
+        }
+    }
+}
 
 impl<F: ReadAt> Scanner<F> {
     pub(super) fn classify_tail(&mut self, position: u64, damage: Damage) -> io::Result<Tail> {
