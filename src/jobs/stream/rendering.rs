@@ -26,7 +26,7 @@ const MAX_TURN_BYTES: usize = 2 << 20;
 const USUAL_ROUND_BYTES: usize = 6 << 20;
 const MIN_USUAL_TURN_BYTES: usize = 32 << 10;
 /// A turn has room for so much more, since its last batch is finished.
-const LAST_BATCH_BYTES: usize = 32 << 10;
+const LAST_BATCH_BYTES: usize = 128 << 10;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
 pub(super) struct Rendering<'a> {
@@ -80,6 +80,10 @@ pub(super) struct Hit {
 impl Rendered {
     pub(super) const fn memory_bytes(&self) -> usize {
         self.text.len() + self.hits.len() * size_of::<Hit>()
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.memory_bytes() >= self.turn_bytes
     }
 
     /// Returns a function that takes back all that is added from now on.
@@ -186,7 +190,7 @@ impl Work for Rendering<'_> {
     }
 
     fn is_full(&self, out: &Rendered) -> bool {
-        out.memory_bytes() >= out.turn_bytes
+        out.is_full()
     }
 
     fn unfinished(&self, out: &Rendered) -> Option<Offset> {
@@ -241,7 +245,7 @@ impl Rendering<'_> {
             may_stop_within = false;
             out.text.expect_huge();
         } else if out.hits.is_empty() && self.condition.takes_all() && format != Format::Blank {
-            out.text.reserve(out.turn_bytes + LAST_BATCH_BYTES);
+            out.text.reserve(out.turn_bytes + LAST_BATCH_BYTES.min(out.turn_bytes));
         }
         for record in
             records.filter(|record| record.offset < end && lane.records.filter.passes(renderer, record))
