@@ -246,10 +246,14 @@ impl Piece {
         self.cursor.expected_bytes = turn.read_bytes;
         // After skipped offsets, the source has to be told again.
         self.turn_bytes = (self.next_wanted().start <= self.cursor.next).then_some(turn.read_bytes);
+        turn
+    }
+
+    /// Lets a live cluster drop the batches that were read. Call it once all earlier pieces of the lane are done.
+    pub(super) fn release_passed(&self) {
         if self.is_last {
             self.snapshot.partition.release(self.start..self.cursor.next);
         }
-        turn
     }
 
     fn read<W: Work>(

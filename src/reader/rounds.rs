@@ -79,6 +79,7 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
         let waits = work.order() == Order::Interleaved || piece.is_last && piece.is_fetched();
         while is_wanted(&piece) {
             // Only now have the other threads read all earlier parts of the log.
+            piece.release_passed();
             turn.gaps.extend(piece.go_on_if_overtaken());
             receiver.take(&piece, turn).map_err(Some)?;
             if receiver.is_done() {

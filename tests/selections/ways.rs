@@ -108,11 +108,14 @@ fn all_ways_agree_on_corrupt_logs() {
     }
 }
 
-fn source_with(segment: &[Vec<u8>]) -> (tempfile::TempDir, PathBuf) {
+/// Each segment has its base offset and its entries.
+fn source_with(segments: &[(i64, &[Vec<u8>])]) -> (tempfile::TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
     fs::create_dir_all(data.join("t-0")).unwrap();
-    fs::write(data.join("t-0/00000000000000000000.log"), segment.concat()).unwrap();
+    for (base, entries) in segments {
+        fs::write(data.join(format!("t-0/{base:020}.log")), entries.concat()).unwrap();
+    }
     (directory, data)
 }
 
@@ -122,30 +125,34 @@ fn batch(offset: i64, value: &[u8]) -> Vec<u8> {
 
 #[test]
 fn corrupt_bytes_fail_each_reader_that_passes_them_even_if_no_offset_is_missing() {
-    let junk = vec![0x55; 200];
-    let (directory, data) =
-        source_with(&[batch(0, b"0"), batch(1, b"1"), junk, batch(2, b"2"), batch(3, b"3")]);
-    assert!(compare(&data, "on_damage=error", 0));
-    let cat = |words| bash(directory.path(), &format!("topicfs cat -o on_damage=error data {words}"));
-    for words in
-        ["t", "t/0", "t --from 1", "t/0/by-offset/1..3.txt", "t/0/by-time/1970...txt", "t/all/head-4"]
-    {
-        assert_eq!(cat(words).0, 1, "{words}");
-    }
-    for (words, printed) in [
-        ("t --from 2", "2\n3\n"),
-        ("t/0/by-offset/2...txt", "2\n3\n"),
-        ("t --to 2", "0\n1\n"),
-        ("t/0/by-offset/..2.txt", "0\n1\n"),
+    let entries = [batch(0, b"0"), batch(1, b"1"), vec![0x55; 200], batch(2, b"2"), batch(3, b"3")];
+    for segments in [
+        &[(0, &entries[..])][..],
+        &[(0, &entries[..3]), (2, &entries[3..])],
+        &[(0, &entries[..2]), (2, &entries[2..])],
     ] {
-        let (status, output, said) = cat(words);
-        assert_eq!((status, &*output), (0, printed), "{words}: {said}");
+        let (directory, data) = source_with(segments);
+        assert!(compare(&data, "on_damage=error", 0));
+        let cat = |words| bash(directory.path(), &format!("topicfs cat -o on_damage=error data {words}"));
+        for words in
+            ["t", "t/0", "t --from 1", "t/0/by-offset/1..3.txt", "t/0/by-time/1970...txt", "t/all/head-4"]
+        {
+            assert_eq!(cat(words).0, 1, "{words}");
+        }
+        let (before, after) =
+            (["t --to 2", "t/0/by-offset/..2.txt"], ["t --from 2", "t/0/by-offset/2...txt"]);
+        for (words, printed) in
+            before.map(|words| (words, "0\n1\n")).into_iter().chain(after.map(|words| (words, "2\n3\n")))
+        {
+            let (status, output, said) = cat(words);
+            assert_eq!((status, &*output), (0, printed), "{words}: {said}");
+        }
     }
 }
 
 #[test]
 fn each_way_warns_of_a_table_that_is_no_text() {
-    let (directory, _) = source_with(&[batch(0, b"a"), batch(1, b"caf\xe9")]);
+    let (directory, _) = source_with(&[(0, &[batch(0, b"a"), batch(1, b"caf\xe9")])]);
     for words in ["cat", "cat --from 0", "cat --where true", "head", "tail --where true"] {
         let (status, _, said) =
             bash(directory.path(), &format!("topicfs {words} --format csv data t > /dev/null"));

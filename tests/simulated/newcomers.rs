@@ -93,7 +93,7 @@ fn a_new_reader_gets_all_that_a_consumer_gets_and_no_aborted_record() {
             let case = format!("seed {seed}, step {step}, {path}: {said}{}", mounted.log());
             let (shown, is_committed) = (BTreeSet::from_iter(offsets(output)), path.contains('@'));
             let served = cluster.with(|state| ledger.served(&state.logs[0], is_committed));
-            assert_eq!((code, &served - &shown), (0, BTreeSet::new()), "{case}");
+            assert_eq!((code, &served - &shown), (0, BTreeSet::new()), "{case}it shows {shown:?}");
             let is_wrong = is_committed && shown.iter().any(|offset| ledger.is_aborted(*offset));
             assert!(!is_wrong || case.contains("the leader of a compacted partition has changed"), "{case}");
         }

@@ -34,6 +34,9 @@ impl Receiver<Findings> for Session<'_> {
         let is_complete = piece.is_last && piece.progress == Progress::Done;
         let next = if is_complete || !self.wants(lane) { NO_END } else { turn.offsets.end };
         self.report.lock().narrow(lane, next..NO_END);
+        if piece.progress == Progress::Failed && piece.snapshot.scope.fail_on_damage {
+            self.stopped.insert(lane);
+        }
         if !self.wants(lane) || is_complete && piece.offsets().end < NO_END {
             self.printer.end_lane(lane);
         }
@@ -41,7 +44,7 @@ impl Receiver<Findings> for Session<'_> {
     }
 
     fn wants(&self, lane: usize) -> bool {
-        !self.printer.is_satisfied(lane)
+        !self.printer.is_satisfied(lane) && !self.stopped.contains(&lane)
     }
 
     fn is_done(&self) -> bool {

@@ -1,5 +1,6 @@
 //! A search that is going on: its partitions, its output and its report.
 
+use std::collections::HashSet;
 use std::io;
 
 use parking_lot::Mutex;
@@ -40,6 +41,8 @@ pub(super) struct Session<'a> {
     pub(super) has_caught_up: bool,
     /// By lane: whether a hash of `--key` names the partition.
     pub(super) is_likely: Vec<bool>,
+    /// The lanes that `on_damage=error` has ended. Other threads may have searched their later pieces.
+    pub(super) stopped: HashSet<usize>,
 }
 
 impl Work for Search {
@@ -91,6 +94,7 @@ impl<'a> Session<'a> {
             bookmark,
             has_caught_up: false,
             is_likely: Vec::new(),
+            stopped: HashSet::new(),
         })
     }
 

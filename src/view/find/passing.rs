@@ -279,7 +279,9 @@ impl Passing {
         let next = walk.finished_to;
         // Checked before reading, since the segment may get more records and be sealed meanwhile.
         let stop = stop.min(map.segment.next_segment_offset());
-        if next >= stop {
+        // Corrupt bytes may follow the last batch of a segment, even if no offset is missing.
+        let passes_end = next == map.segment.next_segment_offset() && next < self.limit();
+        if next >= stop && !(passes_end && self.view.scope.fail_on_damage) {
             self.leave_map(walk, stop);
             return Ok(Step::On);
         }
