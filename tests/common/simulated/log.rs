@@ -1,6 +1,7 @@
 //! A partition of the simulated cluster, as its leader has it.
 
 use std::cmp::Ordering;
+use std::collections::HashSet;
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::records::Compression;
@@ -110,7 +111,8 @@ impl Log {
         self.lag = Some(Lag { high_watermark, answers_left: answers });
     }
 
-    /// Removes the records that `is_obsolete` selects, and the batches that have none left.
+    /// Removes the records that `is_obsolete` selects, and the batches that have none left. As in Kafka, a marker stays while its
+    /// transaction has records.
     pub fn compact(&mut self, mut is_obsolete: impl FnMut(&ShownRecord) -> bool) {
         for batch in &mut self.batches {
             let before = batch.plan.records.len();
@@ -120,7 +122,13 @@ impl Log {
                 self.has_gaps = true;
             }
         }
-        self.batches.retain(|batch| !batch.plan.records.is_empty());
+        let mut with_records = HashSet::new();
+        self.batches.retain(|Batch { plan, .. }| {
+            if plan.is_transactional && !plan.records.is_empty() {
+                with_records.insert(plan.producer);
+            }
+            !plan.records.is_empty() || plan.marker.is_some() && with_records.remove(&plan.producer)
+        });
     }
 
     /// Moves the log start offset, which may lie inside a batch.
