@@ -195,6 +195,7 @@ impl Piece {
                 let overtaking = piece.overtaking.take();
                 let next =
                     rest.insert(Self { start: piece.start, overtaking, ..piece.window(offset..wanted.end) });
+                next.cursor.start = piece.cursor.start;
                 if let Some((segment, start)) = place {
                     next.cursor.begin_at(segment, start);
                     piece.cursor.expected_bytes = bytes;

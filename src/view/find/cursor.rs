@@ -39,8 +39,8 @@ pub(crate) struct Cursor {
     pub(crate) gaps: Vec<Gap>,
     /// About so many bytes of the log will be read next; 0 if that is unknown.
     pub(crate) expected_bytes: u64,
-    /// The first offset that was wanted.
-    start: Offset,
+    /// The first offset that the reader has wanted, perhaps of an earlier cursor.
+    pub(crate) start: Offset,
     at: Option<NextBatch>,
     /// The place of the last batch that was read.
     previous: Option<Start>,
