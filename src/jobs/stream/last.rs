@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::HumanBytes;
 
-use super::rendering::{BEFORE_ALL, Rendered, Rendering};
+use super::rendering::{BEFORE_ALL, RenderWork, TurnOutput};
 use super::verdict::Verdict;
 use crate::log::gap::Gap;
 use crate::opened::source::Opened;
@@ -41,7 +41,7 @@ pub(super) enum Reach {
 type Rank = (Timestamp, usize, Offset);
 
 struct Search<'a, 'b> {
-    work: &'a Rendering<'a>,
+    work: &'a RenderWork<'a>,
     verdict: &'a mut Verdict<'b>,
     count: usize,
     windows: Vec<Window>,
@@ -63,7 +63,7 @@ struct Window {
 /// Moves the start of each plan, so that each file has at most `count` chosen records. Returns a message if the search was cut short.
 pub(super) fn narrow(
     opened: Opened<'_>,
-    work: &Rendering<'_>,
+    work: &RenderWork<'_>,
     verdict: &mut Verdict<'_>,
     plans: &mut [Result<Plan, Gap>],
     count: u64,
@@ -185,10 +185,10 @@ impl Search<'_, '_> {
     }
 }
 
-impl Receiver<Rendered> for Search<'_, '_> {
+impl Receiver<TurnOutput> for Search<'_, '_> {
     type Error = Infallible;
 
-    fn take(&mut self, piece: &Piece, turn: Turn<Rendered>) -> Result<(), Infallible> {
+    fn take(&mut self, piece: &Piece, turn: Turn<TurnOutput>) -> Result<(), Infallible> {
         let lane = &self.work.lanes.read()[piece.lane];
         self.verdict.add_turn(piece, lane, &turn);
         self.read_bytes += turn.read_bytes;

@@ -9,7 +9,7 @@ use std::io;
 use std::ops::Range;
 
 use super::lanes::Section;
-use super::rendering::{BEFORE_ALL, Hit, Rendered, max_turn_bytes, turn_bytes};
+use super::rendering::{BEFORE_ALL, Hit, TurnOutput, max_turn_bytes, turn_bytes};
 use crate::jobs::bookmark::Step;
 use crate::units::Timestamp;
 use crate::view::caches::spool::Spool;
@@ -25,15 +25,15 @@ pub(crate) type Sink<'a> = &'a mut (dyn FnMut(usize, &[u8]) -> io::Result<()> + 
 type Rank = (Section, Timestamp, usize);
 
 pub(super) struct Merge<'a> {
-    queues: Vec<Queue>,
+    queues: Vec<LaneQueue>,
     /// Has each lane that is open or has turns. Ranks only rise, so an outdated one is corrected when it comes first.
     ranks: BinaryHeap<Reverse<Rank>>,
-    output: Output<'a>,
+    output: MergedOutput<'a>,
 }
 
-struct Queue {
+struct LaneQueue {
     section: Section,
-    turns: VecDeque<(Rendered, Step)>,
+    turns: VecDeque<(TurnOutput, Step)>,
     /// The number of written hits in the first turn.
     written: usize,
     /// The newest time in the turns that are written.
@@ -46,16 +46,16 @@ struct Queue {
     bytes: usize,
 }
 
-struct Output<'a> {
+struct MergedOutput<'a> {
     sink: Sink<'a>,
-    files: Vec<File>,
+    files: Vec<OutputFile>,
     records: u64,
     begun_files: usize,
     file: usize,
     buffer: Vec<u8>,
 }
 
-pub(super) struct File {
+pub(super) struct OutputFile {
     pub(super) header: &'static [u8],
     /// The number of records that are still to be left out, and the most that may follow them.
     pub(super) skip: u64,
@@ -65,11 +65,11 @@ pub(super) struct File {
 impl<'a> Merge<'a> {
     pub(super) fn new(sink: Sink<'a>) -> Self {
         let output =
-            Output { sink, files: Vec::new(), records: 0, begun_files: 0, file: 0, buffer: Vec::new() };
+            MergedOutput { sink, files: Vec::new(), records: 0, begun_files: 0, file: 0, buffer: Vec::new() };
         Self { queues: Vec::new(), ranks: BinaryHeap::new(), output }
     }
 
-    pub(super) fn add_file(&mut self, file: File) {
+    pub(super) fn add_file(&mut self, file: OutputFile) {
         self.output.files.push(file);
     }
 
@@ -84,7 +84,7 @@ impl<'a> Merge<'a> {
     }
 
     pub(super) fn add_lane(&mut self, section: Section) {
-        self.queues.push(Queue {
+        self.queues.push(LaneQueue {
             section,
             turns: VecDeque::new(),
             written: 0,
@@ -114,17 +114,17 @@ impl<'a> Merge<'a> {
 
     /// Leaves out the rest of a file. If it has not begun, that includes its header.
     pub(super) fn end_file(&mut self, file: usize) {
-        self.output.files[file] = File { header: b"", skip: 0, limit: 0 };
+        self.output.files[file] = OutputFile { header: b"", skip: 0, limit: 0 };
     }
 
     /// Whether one of so many lanes may have another turn. A single long turn is no obstacle, or large batches would leave
     /// only one lane to read at a time.
     pub(super) fn has_room(&self, lane: usize, lanes: usize) -> bool {
-        let Queue { turns, bytes, .. } = &self.queues[lane];
+        let LaneQueue { turns, bytes, .. } = &self.queues[lane];
         *bytes <= if turns.len() == 1 { max_turn_bytes(lanes) } else { turn_bytes(lanes) }
     }
 
-    pub(super) fn add(&mut self, lane: usize, mut rendered: Rendered, step: Step) {
+    pub(super) fn add(&mut self, lane: usize, mut rendered: TurnOutput, step: Step) {
         // A full turn keeps its size, so that the next one can reuse the memory.
         if !rendered.is_full() {
             rendered.text.shrink_to_fit();
@@ -179,7 +179,7 @@ impl<'a> Merge<'a> {
     }
 }
 
-impl Queue {
+impl LaneQueue {
     /// Drops the turns that are written, and returns the earliest time that the next record can have.
     fn next_time(&mut self, steps: &mut Vec<Step>) -> Timestamp {
         while let Some((rendered, step)) = self.turns.front() {
@@ -196,7 +196,7 @@ impl Queue {
     }
 
     /// Takes the next hits of the first turn, as far as their times are due.
-    fn take_run(&mut self, is_due: impl Fn(Timestamp) -> bool) -> Option<(&Rendered, Range<usize>)> {
+    fn take_run(&mut self, is_due: impl Fn(Timestamp) -> bool) -> Option<(&TurnOutput, Range<usize>)> {
         let (rendered, _) = self.turns.front()?;
         let (first, is_due) = (self.written, |hit: &Hit| is_due(hit.time.max(self.newest)));
         // The times rise. A run is usually either the whole turn, or short.
@@ -208,15 +208,15 @@ impl Queue {
     }
 }
 
-impl Output<'_> {
+impl MergedOutput<'_> {
     /// Writes those of these hits that the file still takes. Returns the bytes of all of them.
-    fn push(&mut self, file: usize, rendered: &Rendered, hits: Range<usize>) -> io::Result<usize> {
+    fn push(&mut self, file: usize, rendered: &TurnOutput, hits: Range<usize>) -> io::Result<usize> {
         if file != self.file || self.buffer.len() >= WRITE_BYTES {
             self.flush()?;
             self.file = file;
         }
         self.begin_files(file + 1)?;
-        let File { skip, limit, .. } = &mut self.files[file];
+        let OutputFile { skip, limit, .. } = &mut self.files[file];
         let skipped = (hits.len() as u64).min(*skip);
         let taken = (hits.len() as u64 - skipped).min(*limit);
         *skip -= skipped;

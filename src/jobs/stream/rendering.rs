@@ -29,7 +29,7 @@ const MIN_USUAL_TURN_BYTES: usize = 32 << 10;
 const LAST_BATCH_BYTES: usize = 128 << 10;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
-pub(super) struct Rendering<'a> {
+pub(super) struct RenderWork<'a> {
     pub(super) condition: &'a Condition,
     /// New partitions are added between two rounds.
     pub(super) lanes: &'a RwLock<Vec<Arc<Lane>>>,
@@ -54,7 +54,7 @@ pub(super) enum Shape<'a> {
 }
 
 /// The output of a turn.
-pub(super) struct Rendered {
+pub(super) struct TurnOutput {
     pub(super) hits: Vec<Hit>,
     pub(super) text: Spool,
     /// The number of the file's records, whether they are chosen or not, and the largest of their times.
@@ -71,13 +71,13 @@ pub(super) struct Rendered {
 /// A chosen record. In a format of whole batches, a batch with any.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Hit {
-    /// The value of [`Rendered::newest`] at this record. Sorting by it gives the order of a merged file, even if times are out of order.
+    /// The value of [`TurnOutput::newest`] at this record. Sorting by it gives the order of a merged file, even if times are out of order.
     pub(super) time: Timestamp,
     pub(super) offset: Offset,
     pub(super) text_end: usize,
 }
 
-impl Rendered {
+impl TurnOutput {
     pub(super) const fn memory_bytes(&self) -> usize {
         self.text.len() + self.hits.len() * size_of::<Hit>()
     }
@@ -99,8 +99,8 @@ impl Rendered {
     }
 }
 
-impl Work for Rendering<'_> {
-    type Output = Rendered;
+impl Work for RenderWork<'_> {
+    type Output = TurnOutput;
 
     const DONE: &'static str = "read";
 
@@ -112,9 +112,9 @@ impl Work for Rendering<'_> {
         self.split.is_some_and(Split::awaits_compaction)
     }
 
-    fn begin(&self, partitions: usize) -> Rendered {
+    fn begin(&self, partitions: usize) -> TurnOutput {
         let lanes = self.sharing.unwrap_or(partitions);
-        Rendered {
+        TurnOutput {
             hits: Vec::new(),
             text: Spool::new(self.room.clone()),
             records: 0,
@@ -127,7 +127,7 @@ impl Work for Rendering<'_> {
         }
     }
 
-    fn add(&self, input: InBatch<'_>, out: &mut Rendered) -> Result<Option<BatchDamage>, LogError> {
+    fn add(&self, input: InBatch<'_>, out: &mut TurnOutput) -> Result<Option<BatchDamage>, LogError> {
         let lane = &*self.lanes.read()[input.lane];
         let format = if matches!(self.shape, Shape::OfLane) { lane.format } else { Format::Blank };
         let reader = &input.reader.for_format(format);
@@ -185,15 +185,15 @@ impl Work for Rendering<'_> {
     }
 
     /// A search for a key needs long pieces, since each becomes a stretch of the index of keys.
-    fn fullness(&self, out: &Rendered) -> Option<f64> {
+    fn fullness(&self, out: &TurnOutput) -> Option<f64> {
         self.condition.key().is_none().then(|| out.memory_bytes() as f64 / out.turn_bytes as f64)
     }
 
-    fn is_full(&self, out: &Rendered) -> bool {
+    fn is_full(&self, out: &TurnOutput) -> bool {
         out.is_full()
     }
 
-    fn unfinished(&self, out: &Rendered) -> Option<Offset> {
+    fn unfinished(&self, out: &TurnOutput) -> Option<Offset> {
         out.unfinished
     }
 }
@@ -212,7 +212,7 @@ fn share_of_round(lanes: usize) -> usize {
     (ROUND_BYTES / lanes.max(1)).clamp(MIN_TURN_BYTES, MAX_TURN_BYTES)
 }
 
-impl Rendering<'_> {
+impl RenderWork<'_> {
     /// A split may begin within a batch. The first one with a chosen record prints the batch.
     fn is_in_earlier_split(&self, input: InBatch<'_>) -> Result<bool, LogError> {
         let Some(split) = self.split.filter(|split| input.batch.header.first_known() < split.from) else {
@@ -233,7 +233,7 @@ impl Rendering<'_> {
         rows: Option<&RowWriter<'_>>,
         records: &mut Visible<'_>,
         end: Offset,
-        out: &mut Rendered,
+        out: &mut TurnOutput,
     ) -> std::io::Result<()> {
         let renderer = &lane.records.view.renderer;
         let mut chooser = self.condition.chooser(renderer);

@@ -7,8 +7,8 @@ use parking_lot::RwLock;
 
 use super::lanes::{Lane, Lanes};
 use super::last::{self, Reach};
-use super::merge::{File, Merge, Sink};
-use super::rendering::{Rendered, Rendering, Shape};
+use super::merge::{Merge, OutputFile, Sink};
+use super::rendering::{RenderWork, Shape, TurnOutput};
 use super::request::{Request, Start};
 use super::tables::Tables;
 use super::verdict::Verdict;
@@ -36,10 +36,10 @@ const WAVE_OFFSETS: u64 = 1 << 16;
 /// So much output is written after each turn, if it is due.
 const MIN_WRITE_BYTES: usize = 64 << 10;
 
-struct Session<'a> {
+struct StreamSession<'a> {
     opened: Opened<'a>,
     request: &'a Request<'a>,
-    work: &'a Rendering<'a>,
+    work: &'a RenderWork<'a>,
     /// Has an item for each file: those of the request, and then those that a followed pattern has matched since.
     merged_topics: Vec<Option<Arc<str>>>,
     merge: Merge<'a>,
@@ -93,7 +93,7 @@ pub(crate) fn run(
     // Threads can share one partition only if no other is merged with it.
     let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section());
     let order = if is_divisible && !request.follows { Order::Consecutive } else { Order::Interleaved };
-    let work = Rendering {
+    let work = RenderWork {
         condition,
         lanes: &RwLock::default(),
         order,
@@ -103,7 +103,7 @@ pub(crate) fn run(
         keeps_aborted_batches: request.keeps_aborted_batches,
         room: &opened.source.pool().unpacked,
     };
-    let mut session = Session {
+    let mut session = StreamSession {
         opened,
         request,
         work: &work,
@@ -128,7 +128,7 @@ pub(crate) fn run(
     Ok(Outcome { records: session.merge.records(), is_whole: session.verdict.faults.finish() })
 }
 
-impl Session<'_> {
+impl StreamSession<'_> {
     /// Begins a step that reads at most so many offsets. Without a filter, `head` reads only a few of them.
     fn begin_step(&self, offsets: u64) -> progress::Step {
         let Request { condition, limit, .. } = *self.request;
@@ -160,7 +160,7 @@ impl Session<'_> {
     fn add_files(&mut self, files: &[SelectedFile], skip: u64) {
         for file in files {
             self.merged_topics.push(file.merged_topic.clone());
-            self.merge.add_file(File { header: file.format.header(), skip, limit: self.request.limit });
+            self.merge.add_file(OutputFile { header: file.format.header(), skip, limit: self.request.limit });
         }
     }
 
@@ -225,7 +225,7 @@ impl Session<'_> {
         }
         let obeys_start = !self.has_caught_up && self.bookmark.as_ref().is_none_or(Bookmark::is_new);
         if let (Start::Last(count) | Start::LastNearby(count), true) = (self.request.start, obeys_start) {
-            let search = Rendering { shape: Shape::Blank, order: Order::Consecutive, ..*self.work };
+            let search = RenderWork { shape: Shape::Blank, order: Order::Consecutive, ..*self.work };
             let wanted = |plan: &Plan| plan.skips().count_outside(plan.offsets.clone());
             let all = plans.iter().flatten().map(wanted).fold(0, u64::saturating_add);
             let reach =
@@ -368,7 +368,7 @@ impl Session<'_> {
         // The pieces of one partition share the memory too, so that more threads take no more.
         let is_split = self.work.order == Order::Consecutive;
         let lanes = pieces.len().max(if is_split { rounds::crew(self.opened, 1).waiting } else { 1 });
-        let work = Rendering { sharing: Some(lanes), ..*self.work };
+        let work = RenderWork { sharing: Some(lanes), ..*self.work };
         let mut endless = Vec::new();
         while !pieces.is_empty() && !self.is_done() {
             pieces.retain(|piece| self.wants(piece.lane));
@@ -433,10 +433,10 @@ impl Session<'_> {
     }
 }
 
-impl Receiver<Rendered> for Session<'_> {
+impl Receiver<TurnOutput> for StreamSession<'_> {
     type Error = anyhow::Error;
 
-    fn take(&mut self, piece: &Piece, turn: Turn<Rendered>) -> anyhow::Result<()> {
+    fn take(&mut self, piece: &Piece, turn: Turn<TurnOutput>) -> anyhow::Result<()> {
         let lane = self.work.lanes.read()[piece.lane].clone();
         let is_judged = self.verdict.add_turn(piece, &lane, &turn);
         // The columns of a table are judged with each turn.
@@ -477,7 +477,7 @@ impl Receiver<Rendered> for Session<'_> {
     }
 }
 
-impl Follower<Rendered> for Session<'_> {
+impl Follower<TurnOutput> for StreamSession<'_> {
     fn new_pieces(&mut self) -> anyhow::Result<Vec<Piece>> {
         self.write_due()?;
         let mut new = Vec::new();

@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::ops::Range;
 
-use super::rendering::Rendered;
+use super::rendering::TurnOutput;
 use crate::jobs::faults::Faults;
 use crate::log::LogError;
 use crate::log::gap::Gap;
@@ -46,7 +46,7 @@ impl Tables {
         &mut self,
         piece: &Piece,
         rows: &Rows,
-        turn: &Turn<Rendered>,
+        turn: &Turn<TurnOutput>,
         faults: &mut Faults<'_>,
     ) {
         let name = &piece.snapshot.partition.name;

@@ -1,7 +1,7 @@
 //! Finds the faults of each turn of a stream.
 
 use super::lanes::Lane;
-use super::rendering::Rendered;
+use super::rendering::TurnOutput;
 use super::request::{Request, Start};
 use super::tables::Tables;
 use crate::decode::Part;
@@ -59,7 +59,7 @@ impl<'a> Verdict<'a> {
     }
 
     /// Returns whether this partition has had all schemas that it needs.
-    pub(super) fn add_turn(&mut self, piece: &Piece, lane: &Lane, turn: &Turn<Rendered>) -> bool {
+    pub(super) fn add_turn(&mut self, piece: &Piece, lane: &Lane, turn: &Turn<TurnOutput>) -> bool {
         if let Some(key_order) = &mut self.key_order {
             key_order.add(lane.file, piece, turn.output.hits.len() as u64);
         }
