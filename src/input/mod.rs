@@ -23,6 +23,7 @@ mod dead_letters;
 mod ends;
 pub mod error;
 mod exports;
+#[expect(clippy::module_inception, reason = "it was released as `view::lines::input`")]
 pub mod input;
 pub mod jsonl;
 mod lookalikes;

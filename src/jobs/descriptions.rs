@@ -35,7 +35,7 @@ pub(super) fn describe(opened: Opened<'_>, topics: &[&str]) -> Descriptions {
     let mut found = Descriptions::default();
     let Some(cluster) = opened.source.services().brokers else {
         for topic in topics {
-            let known = Some(tree.described(&opened.cluster, topic)).filter(|known| known.id.is_some());
+            let known = Some(tree.described(opened.cluster, topic)).filter(|known| known.id.is_some());
             let noted = || tree.numbered(topic).next()?.noted(|note| note.description.replicas);
             let replicas = opened.cluster.now().replicas(topic, 0).or_else(noted);
             found.add(topic_gaps::partition_count(opened, &tree, topic), replicas, known);

@@ -362,7 +362,7 @@ impl<'a> DraftRun<'a> {
     /// Returns the document with the registry's schemas. A registry's own topic is saved like any other.
     fn save_schemas(&mut self) -> anyhow::Result<Option<Document>> {
         let earlier = self.schemas.clone();
-        let places = self.opened.options.schema_places(&self.opened.source);
+        let places = self.opened.options.schema_places(self.opened.source);
         if places.folder.is_some() {
             self.observer.warn("the folder of -o schemas is not saved");
         }

@@ -88,7 +88,7 @@ pub(crate) fn plan(
 
 fn wanted(opened: Opened<'_>, bounds: &Bounds, view: Arc<PartitionView>) -> anyhow::Result<Wanted> {
     let name = &view.partition.name;
-    let [from, to] = bounds.in_topic(&opened.options, &name.topic)?.of(name);
+    let [from, to] = bounds.in_topic(opened.options, &name.topic)?.of(name);
     let isolation = opened.of_topic(&name.topic).options.isolation;
     Ok(Wanted { from, to, ..Wanted::all(view, isolation) })
 }

@@ -53,7 +53,7 @@ impl Lanes {
                 |partitions| prepared(partitions, &is_due).map_err(|error| format!("{path}: {error}"));
             match partitions.clone().and_then(scanned) {
                 Ok(all) => {
-                    lanes.all.extend(all.into_iter().map(|records| Lane { file, records, format: *format }))
+                    lanes.all.extend(all.into_iter().map(|records| Lane { file, records, format: *format }));
                 }
                 Err(message) => lanes.failures.push(message),
             }
@@ -92,7 +92,7 @@ impl Lane {
     pub(super) fn wanted(&self, opened: Opened<'_>, request: &Request<'_>) -> anyhow::Result<Wanted> {
         let Passing { view, isolation, filter, range } = &self.records;
         let name = &view.partition.name;
-        let [from, to] = request.bounds.in_topic(&opened.options, &name.topic)?.of(name);
+        let [from, to] = request.bounds.in_topic(opened.options, &name.topic)?.of(name);
         let of_file = match filter {
             Filter::Period(period) if period.from > Period::ALL.from => Some(Bound::Time(period.from)),
             // A lost first segment concerns a file that begins with the log.

@@ -125,10 +125,7 @@ impl<'a> Merge<'a> {
     }
 
     pub(super) fn add(&mut self, lane: usize, mut rendered: TurnOutput, step: Step) {
-        // A full turn keeps its size, so that the next one can reuse the memory.
-        if !rendered.is_full() {
-            rendered.text.shrink_to_fit();
-        }
+        rendered.shrink_if_short();
         self.queues[lane].bytes += rendered.memory_bytes();
         self.queues[lane].turns.push_back((rendered, step));
         self.rank(lane);

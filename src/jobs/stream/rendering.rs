@@ -13,6 +13,7 @@ use crate::query::condition::Condition;
 use crate::reader::work::{InBatch, Order, Work};
 use crate::storage::files::unpacked::UnpackedFiles;
 use crate::units::{Offset, Timestamp};
+use crate::view::caches::buffers::{Buffer, Buffers};
 use crate::view::caches::spool::{HUGE_BYTES, Spool};
 use crate::view::find::passing::Filter;
 use crate::view::formats::format::Format;
@@ -25,8 +26,6 @@ const MAX_TURN_BYTES: usize = 2 << 20;
 /// Between two batches a turn ends sooner, since nothing has to be unpacked again.
 const USUAL_ROUND_BYTES: usize = 6 << 20;
 const MIN_USUAL_TURN_BYTES: usize = 32 << 10;
-/// A turn has room for so much more, since its last batch is finished.
-const LAST_BATCH_BYTES: usize = 128 << 10;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
 pub(super) struct RenderWork<'a> {
@@ -42,6 +41,7 @@ pub(super) struct RenderWork<'a> {
     pub(super) keeps_aborted_batches: bool,
     /// Takes the output of a huge batch.
     pub(super) room: &'a Arc<UnpackedFiles>,
+    pub(super) buffers: &'a Buffers,
 }
 
 /// The output for a chosen record.
@@ -63,6 +63,8 @@ pub(super) struct TurnOutput {
     pub(super) first_time: Option<Timestamp>,
     /// The markers, and the transactional batches that were not hidden. Only a split that trusts transaction indexes has them.
     pub(super) transactions: Vec<TxnEvent>,
+    /// Has lent its memory to `text`. Memory that was just written out is still in the processor's cache.
+    lender: Buffer,
     unfinished: Option<Offset>,
     turn_bytes: usize,
     max_bytes: usize,
@@ -82,8 +84,11 @@ impl TurnOutput {
         self.text.len() + self.hits.len() * size_of::<Hit>()
     }
 
-    pub(super) const fn is_full(&self) -> bool {
-        self.memory_bytes() >= self.turn_bytes
+    /// Frees the unused memory of a short output, since many of them may wait. A long one keeps its buffer for a later turn.
+    pub(super) fn shrink_if_short(&mut self) {
+        if self.text.len() < self.turn_bytes / 4 {
+            self.text.shrink_to_fit();
+        }
     }
 
     /// Returns a function that takes back all that is added from now on.
@@ -96,6 +101,12 @@ impl TurnOutput {
             (out.records, out.newest, out.first_time) = earlier;
             out.unfinished = None;
         }
+    }
+}
+
+impl Drop for TurnOutput {
+    fn drop(&mut self) {
+        std::mem::swap(self.text.in_memory(), &mut self.lender);
     }
 }
 
@@ -114,9 +125,12 @@ impl Work for RenderWork<'_> {
 
     fn begin(&self, partitions: usize) -> TurnOutput {
         let lanes = self.sharing.unwrap_or(partitions);
+        let (mut text, mut lender) = (Spool::new(self.room.clone()), self.buffers.take());
+        std::mem::swap(text.in_memory(), &mut lender);
         TurnOutput {
             hits: Vec::new(),
-            text: Spool::new(self.room.clone()),
+            text,
+            lender,
             records: 0,
             newest: BEFORE_ALL,
             first_time: None,
@@ -142,33 +156,32 @@ impl Work for RenderWork<'_> {
             }
             Shape::OfLane | Shape::Blank => None,
         };
-        let undo = out.undo();
+        let (undo, mut is_empty) = (out.undo(), false);
         let mut visit = |reader: &BatchReader<'_>| {
             undo(out);
             reader.visit(batch, &mut workspace.decoder, |records| {
-                let is_empty = records.stored().is_empty();
+                is_empty = records.stored().is_empty();
                 let added = self.add_records(lane, format, rows.as_ref(), records, input.end, out);
                 // A batch shows no record unless all of its records can be read.
                 records.is_readable_to_end();
-                added.map(|()| is_empty)
+                added
             })
         };
         // A filter counts its failures, so it must see each record once.
         let takes_all = self.condition.takes_all();
         let Visited { result, damage } =
             if takes_all { reader.optimistically(visit)? } else { visit(reader)? };
-        let is_empty = result.transpose().map_err(|error| reader.error(error))?;
-        if is_empty.is_none() {
+        let is_shown = result.transpose().map_err(|error| reader.error(error))?.is_some();
+        if !is_shown {
             undo(out);
         }
-        if self.split.is_some_and(|split| split.is_indexed) && (is_empty.is_some() || batch.header.is_control)
-        {
+        if self.split.is_some_and(|split| split.is_indexed) && (is_shown || batch.header.is_control) {
             out.transactions.extend(TxnEvent::of(batch, &mut workspace.decoder, &reader.segment.limits()));
         }
         // A range of batches keeps its markers, and the batches that the cleaner has emptied. Two splits may share such a batch.
-        let is_kept = match is_empty {
-            Some(is_empty) => is_empty && self.split.is_none() && lane.records.filter == Filter::Everything,
-            None => damage.is_none() && (batch.header.is_control || self.keeps_aborted_batches),
+        let is_kept = match is_shown {
+            true => is_empty && self.split.is_none() && lane.records.filter == Filter::Everything,
+            false => damage.is_none() && (batch.header.is_control || self.keeps_aborted_batches),
         };
         if format.is_of_batches() && (out.hits.len() > hits_before || takes_all && is_kept) {
             out.text
@@ -190,7 +203,7 @@ impl Work for RenderWork<'_> {
     }
 
     fn is_full(&self, out: &TurnOutput) -> bool {
-        out.is_full()
+        out.memory_bytes() >= out.turn_bytes
     }
 
     fn unfinished(&self, out: &TurnOutput) -> Option<Offset> {
@@ -244,8 +257,6 @@ impl RenderWork<'_> {
             // Unpacking it for each turn would take quadratic time.
             may_stop_within = false;
             out.text.expect_huge();
-        } else if out.hits.is_empty() && self.condition.takes_all() && format != Format::Blank {
-            out.text.reserve(out.turn_bytes + LAST_BATCH_BYTES.min(out.turn_bytes));
         }
         for record in
             records.filter(|record| record.offset < end && lane.records.filter.passes(renderer, record))

@@ -101,6 +101,7 @@ pub(crate) fn run(
         shape: types.map_or(if request.only_counts { Shape::Blank } else { Shape::OfLane }, Shape::Rows),
         split,
         keeps_aborted_batches: request.keeps_aborted_batches,
+        buffers: &opened.views.shared.buffers,
         room: &opened.source.pool().unpacked,
     };
     let mut session = StreamSession {
@@ -142,7 +143,7 @@ impl StreamSession<'_> {
         step.advising(if lanes.iter().any(|lane| lane.rows().is_some()) {
             table::ADVICE
         } else {
-            hints::of_search(&self.opened.options, condition, lanes.iter().map(|lane| &*lane.records.view))
+            hints::of_search(self.opened.options, condition, lanes.iter().map(|lane| &*lane.records.view))
         })
     }
 

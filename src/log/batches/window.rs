@@ -11,6 +11,8 @@ pub(in crate::log) const CHUNK: usize = 256 * 1024;
 /// The size of the first read, since many scans look at one place only: two batches of 16 KiB, a producer's default `batch.size`,
 /// and the beginning of the next one.
 const FIRST: usize = 36 * 1024;
+/// A read goes this far beyond the expected end of a scan, which looks at the header of the next batch.
+const NEXT_HEADER: usize = 4 * 1024;
 
 /// The part of the file that is in memory.
 #[derive(Debug, Default)]
@@ -40,7 +42,7 @@ impl Window {
         self.wanted = self.wanted.saturating_mul(2).clamp(FIRST, CHUNK);
         let mut size = self.wanted;
         if position < self.expected_end {
-            size = ((self.expected_end - position).min(CHUNK as u64) as usize + FIRST).min(CHUNK);
+            size = ((self.expected_end - position).min(CHUNK as u64) as usize + NEXT_HEADER).min(CHUNK);
             self.wanted = 0;
         }
         self.start = position;

@@ -81,7 +81,7 @@ impl Spool {
         Ok(())
     }
 
-    pub(crate) fn reserve(&mut self, len: usize) {
+    pub(super) fn reserve(&mut self, len: usize) {
         self.rest.reserve_exact(len);
     }
 
