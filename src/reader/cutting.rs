@@ -64,7 +64,8 @@ pub(super) fn next_cut(segments: &[Arc<Segment>], wanted: &Range<Offset>, bytes:
 
 /// After an error there is no cut. The piece's turn meets the same error, and reports it.
 fn cut_within(segment: &Segment, wanted: &Range<Offset>, bytes: u64) -> Option<Start> {
-    if !segment.is_local() {
+    // In a bucket, the index would cost a round trip, even if the segment is cached.
+    if !segment.is_local() || segment.is_read_by_range() {
         return None;
     }
     let len = segment.stored_len().ok().filter(|len| *len >= 2 * bytes)?;

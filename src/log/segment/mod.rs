@@ -394,7 +394,7 @@ impl Segment {
     }
 
     /// Whether the log lies in a bucket, and any part of it can be read without the rest.
-    pub(in crate::log) fn is_read_by_range(&self) -> bool {
+    pub(crate) fn is_read_by_range(&self) -> bool {
         self.shared.source.read_cost() == ReadCost::Range
             && self.has_files_beside()
             && PackedSegment::parse(files::name_of(&self.path)).is_none()
