@@ -4,6 +4,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use bytes::Bytes;
@@ -83,9 +84,15 @@ impl Shared {
         else {
             return self.cache.set_aside(bytes, 0);
         };
+        let store = &partition.topic.store;
         let (partition, next) = (partition.info.name.partition, last.offset.next());
         let saved = SavedRun { partition, from, next, fetched, replica, fingerprint: extent.fingerprint };
-        self.cache.save(folder, &saved.name(), bytes)
+        let entry = self.cache.save(folder, &saved.name(), bytes)?;
+        // A scan releases the runs that it has read, but `cat t t` comes back to them. Its share of the cache limits their number.
+        if self.is_scan.load(Ordering::Relaxed) {
+            store.add(&self.cache, saved);
+        }
+        Ok(entry)
     }
 
     /// Serves jobs from the runs of earlier processes. Returns the jobs that were served, and the others.

@@ -27,7 +27,7 @@ const OVERLAPPING: usize = 8;
 pub(super) struct TopicStore {
     /// `None` if the cluster's names can't be file names.
     pub(super) folder: Option<PathBuf>,
-    /// The runs that the cache had when the first record was needed.
+    /// The runs that the cache had when the first record was needed, and those that a scan has saved since.
     earlier: OnceLock<Mutex<HashMap<PartitionId, RunsByStart>>>,
 }
 
@@ -50,6 +50,12 @@ impl SavedRun {
         let Self { partition, from, next, fetched, replica: Replica(replica), fingerprint } = self;
         let fetched_us = fetched.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
         format!("{partition}_{from}_{next}_{fetched_us}_{replica:016x}{fingerprint:016x}")
+    }
+
+    fn add_to(self, all: &mut HashMap<PartitionId, RunsByStart>) {
+        let same_start = all.entry(self.partition).or_default().entry(self.from).or_default();
+        same_start.push(self);
+        same_start.sort_by_key(|run| (run.next, run.fetched));
     }
 
     fn parse(name: &str) -> Option<Self> {
@@ -81,13 +87,14 @@ impl TopicStore {
         self.earlier.get_or_init(|| {
             let mut earlier: HashMap<_, RunsByStart> = HashMap::new();
             let names = self.folder.iter().flat_map(|folder| cache.names(folder));
-            for run in names.filter_map(|name| SavedRun::parse(&name)) {
-                let same_start = earlier.entry(run.partition).or_default().entry(run.from).or_default();
-                same_start.push(run);
-                same_start.sort_by_key(|run| (run.next, run.fetched));
-            }
+            names.filter_map(|name| SavedRun::parse(&name)).for_each(|run| run.add_to(&mut earlier));
             Mutex::new(earlier)
         })
+    }
+
+    /// Lets this process find a run that it has saved itself.
+    pub(super) fn add(&self, cache: &DiskCache, run: SavedRun) {
+        run.add_to(&mut self.earlier(cache).lock());
     }
 
     pub(super) fn holding(
