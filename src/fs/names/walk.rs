@@ -359,13 +359,16 @@ pub enum ReadError {
 
 /// Whether no batch of `files` is read twice: neither by these files, nor by one of the `later` patterns.
 pub(crate) fn are_read_once(files: &[ExistingPath], later: &[String]) -> bool {
+    /// More files count as read again: they share their requests only if they are fetched far ahead, into the cache.
+    const MAX_FILES: usize = 128;
     let topics =
         HashSet::<_>::from_iter(files.iter().filter_map(|file| file.node.topic()).map(|topic| &**topic));
     let partitions = HashSet::<_>::from_iter(
         files.iter().filter_map(|file| file.node.partition()).map(|key| (&key.topic, &key.label)),
     );
     let mut later_topics = later.iter().filter_map(|pattern| components(pattern).next());
-    files.iter().all(|file| file.node.takes_one_pass())
+    files.len() <= MAX_FILES
+        && files.iter().all(|file| file.node.takes_one_pass())
         && (topics.len() == files.len() || partitions.len() == files.len())
         && !later_topics.any(|name| has_wildcards(name) || topics.contains(ViewName::parse(name).label))
 }
