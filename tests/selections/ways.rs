@@ -192,7 +192,10 @@ fn more_threads_hold_no_more_output() {
     if !has("time") {
         return;
     }
-    let directory = made_by("mkdir data; seq -f %0300.0f 600000 | topicfs append --create data t/0");
+    // Each thread also holds whole batches, so these have the default size of Kafka's producer.
+    let directory = made_by(
+        "mkdir data; seq -f %0300.0f 600000 | topicfs append --create -o max.message.bytes=16384 data t/0",
+    );
     let peak_mib = |threads| {
         // The reader is slow at first, so that all threads fill their turns.
         let script = format!(
