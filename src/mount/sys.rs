@@ -33,10 +33,11 @@ pub fn return_large_buffers() {
     }
 }
 
-/// Undoes [`return_large_buffers`], for a stream that would have the kernel clear new pages for each of its buffers.
+/// Undoes [`return_large_buffers`], for a stream that would have the kernel clear new pages for each of its buffers. Buffers
+/// above 8 MiB are still returned, or a huge record would leave its outgrown ones behind.
 pub(crate) fn keep_large_buffers() {
     #[cfg(target_env = "gnu")]
-    for (parameter, bytes) in [(libc::M_MMAP_THRESHOLD, 16 << 20), (libc::M_TRIM_THRESHOLD, 64 << 20)] {
+    for (parameter, bytes) in [(libc::M_MMAP_THRESHOLD, 8 << 20), (libc::M_TRIM_THRESHOLD, 64 << 20)] {
         // SAFETY: mallopt takes two numbers; it is called before there is a second thread.
         unsafe { libc::mallopt(parameter, bytes) };
     }
