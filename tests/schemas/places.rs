@@ -200,6 +200,8 @@ fn a_saved_size_is_used_only_with_the_same_schemas_and_options() {
     data.partition("bare-0", std::iter::repeat_n(padded(value(hex(ORDER_BYTES))), 300));
     data.write("s/order.avsc", ORDER);
     data.write("renamed/1.avsc", ORDER.replace("total", "sum"));
+    // Unlike `topicfs cat`, this reads a log as a file, so it saves sizes and uses them.
+    let read = "topicfs tail -n +1 -o cache_dir=$PWD/cache";
     for options in [
         "schemas_topic=",
         "schemas=s",
@@ -208,7 +210,7 @@ fn a_saved_size_is_used_only_with_the_same_schemas_and_options() {
         "schemas=s,value_schema=order.avsc",
     ] {
         let script = format!(
-            "for file in {{t,bare}}/0{{/log.jsonl,@decoded/log}}; do cmp <(cat -o {options} data $file) <(topicfs cat -o {options},cache_dir=/dev/null data $file) || exit; done"
+            "for file in {{t,bare}}/0{{/log.jsonl,@decoded/log}}; do cmp <({read} -o {options} data $file) <(topicfs cat -o {options},cache_dir=/dev/null data $file) || exit; done"
         );
         let (code, output, said) = data.run(&script);
         assert!(code == 0 && !said.contains("replaced"), "{options}: {output}{said}");
@@ -219,7 +221,7 @@ fn a_saved_size_is_used_only_with_the_same_schemas_and_options() {
     else {
         return;
     };
-    let size = data.output("cat data t/0@decoded/log | wc -c");
+    let size = data.output(&format!("{read} data t/0@decoded/log | wc -c"));
     assert_eq!(data.output(&format!("stat -c %s {}", mount.path("t/0@decoded/log").display())), size);
 }
 
