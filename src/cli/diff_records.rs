@@ -76,7 +76,6 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[OpenedSource; 2]) -
 /// Returns the gaps that lie in none of the partitions.
 fn source_gaps(opened: &OpenedSource, partitions: &Partitions, named: &Named) -> Vec<Gap> {
     let tree = opened.source.tree();
-    let tree = tree;
     let is_whole = |topic: &str| named.has_whole(topic);
     let topics: BTreeSet<_> =
         partitions.values().map(|one| &one.name.topic).filter(|topic| is_whole(topic)).collect();

@@ -44,7 +44,7 @@ pub(crate) fn keep_large_buffers() {
 }
 
 /// Has all threads share so many of glibc's arenas, instead of eight for each core. Each arena keeps the free memory at its end, even
-/// after `malloc_trim`. That adds up in a process with many short-lived threads.
+/// after `malloc_trim`. So a process with many short-lived threads keeps much free memory.
 pub(crate) fn share_arenas(count: usize) {
     #[cfg(target_env = "gnu")]
     // SAFETY: mallopt takes two numbers; it is called before there is a second thread.

@@ -40,8 +40,8 @@ impl Scope {
 pub(in crate::view) struct CorruptBytes(pub(in crate::view) Range<Offset>);
 
 impl CorruptBytes {
-    /// Whether a reader of these offsets has to pass the bytes. That is a fault even if no offset is missing, since the bytes may
-    /// have been a batch whose offsets a broker has used again.
+    /// Whether the corrupt bytes lie within the wanted offsets. They count even if no offset is missing: they may have been a
+    /// batch whose offsets a broker has used again.
     pub(in crate::view) fn lie_in(&self, wanted: &Range<Offset>) -> bool {
         wanted.start < self.0.end && self.0.start < wanted.end
     }

@@ -105,9 +105,6 @@ impl AllRecords {
     /// Returns the offsets of each partition.
     pub(in crate::fs) fn offsets(&self) -> impl Iterator<Item = Range<Offset>> {
         let end = |index| self.ends.as_ref().and_then(|ends| ends.get(index).copied());
-        self.starts
-            .iter()
-            .enumerate()
-            .map(move |(index, start)| *start..end(index).unwrap_or(Offset(i64::MAX)))
+        self.starts.iter().enumerate().map(move |(index, start)| *start..end(index).unwrap_or(NO_END))
     }
 }
