@@ -32,6 +32,8 @@ const PIECE: usize = 128 * 1024;
 /// the second is a fallback for all others.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
+/// Retention comes to each partition of a merged file at its own time, so one more search may not be enough.
+const RETRIES: usize = 4;
 
 /// Runs `topicfs tail`. With `-f`, it prints new lines until it is interrupted.
 ///
@@ -82,9 +84,9 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
         let (shown, mut opened) = match opened {
-            Ok(LastLines { node, content, start }) => (
+            Ok(LastLines { node, content, start, unprinted }) => (
                 ExistingPath { path: file.path.clone(), node },
-                OpenFile { out: look.output(&fs.options), file, content, end: start },
+                OpenFile { out: look.output(&fs.options), file, content, end: start, unprinted },
             ),
             Err(error) => {
                 code = report_invalid_path(&fs, &file.path, &error);
@@ -130,11 +132,28 @@ struct LastLines {
     node: Node,
     content: Content,
     start: u64,
+    /// The first bytes of these lines.
+    unprinted: Vec<u8>,
+}
+
+impl LastLines {
+    /// Also reads the first bytes. Until they are printed, the lines can still be searched again.
+    fn open(fs: &Fs, node: Node, lines: Lines) -> Result<Self, FsError> {
+        let ((content, start), mut unprinted) = (open_at_lines(fs, &node, lines)?, Vec::new());
+        // The next read meets any other error again.
+        if node.follow_start().is_none()
+            && let Err(error) = fs.read_content(&content, start, PIECE, &mut unprinted)
+            && error.errno() == libc::ESTALE
+        {
+            return Err(error);
+        }
+        Ok(Self { node, content, start, unprinted })
+    }
 }
 
 /// Returns the file that a path stands for, and opens it. `None` if an error was reported.
 ///
-/// If retention or the cleaner comes between the look-up and the opening, the last lines are searched again. In a mount, the kernel does that.
+/// If retention or the cleaner comes between the look-up and the first line, the last lines are searched again.
 fn open_last_lines(
     fs: &Fs,
     found: &ExistingPath,
@@ -142,20 +161,17 @@ fn open_last_lines(
     code: &mut ExitCode,
     lines: Lines,
 ) -> Option<(ExistingPath, Result<LastLines, FsError>)> {
-    let mut open = |found: &ExistingPath| {
-        let (file, last) =
-            part_to_print(fs, found, print, code, |file| last_records(fs, found, file, lines))?;
-        let opened = last.and_then(|node| {
-            open_at_lines(fs, &node, lines).map(|(content, start)| LastLines { node, content, start })
-        });
-        Some((file, opened))
-    };
-    let first = open(found)?;
-    let is_stale = first.1.as_ref().is_err_and(|error| error.errno() == libc::ESTALE);
     // `-n +N` asks for the first records too, so their loss is an error.
-    match (is_stale && matches!(lines, Lines::Last(_))).then(|| fs.resolve(&found.path).ok()).flatten() {
-        Some(node) => open(&ExistingPath { path: found.path.clone(), node }),
-        None => Some(first),
+    let mut retries = if matches!(lines, Lines::Last(_)) { RETRIES } else { 0 };
+    let mut found = found.clone();
+    loop {
+        let (file, last) =
+            part_to_print(fs, &found, print, code, |file| last_records(fs, &found, file, lines))?;
+        let opened = last.and_then(|node| LastLines::open(fs, node, lines));
+        let may_retry = retries > 0 && opened.as_ref().is_err_and(|error| error.errno() == libc::ESTALE);
+        let Some(Ok(node)) = may_retry.then(|| fs.resolve(&found.path)) else { return Some((file, opened)) };
+        found.node = node;
+        retries -= 1;
     }
 }
 
@@ -164,15 +180,19 @@ struct OpenFile<'a> {
     file: ExistingPath,
     content: Content,
     end: u64,
+    /// Bytes from `end` on that are already read.
+    unprinted: Vec<u8>,
     out: Output<'a>,
 }
 
 impl OpenFile<'_> {
     /// Prints the rest of the file, below a title if there are new lines.
     fn print_new(&mut self, fs: &Fs, mut title: Option<&str>) -> Result<(), ReadError> {
-        let mut piece = Vec::new();
+        let mut piece = std::mem::take(&mut self.unprinted);
         loop {
-            self.read_new(fs, &mut piece)?;
+            if piece.is_empty() {
+                self.read_new(fs, &mut piece)?;
+            }
             if piece.is_empty() {
                 return Ok(());
             }
@@ -188,12 +208,12 @@ impl OpenFile<'_> {
             );
             self.out.write_all(&piece).map_err(ReadError::Write)?;
             self.end += piece.len() as u64;
+            piece.clear();
         }
     }
 
-    /// Replaces `piece` by the next bytes. It is empty if there are none yet.
+    /// Fills the empty `piece` with the next bytes, if there are any yet.
     fn read_new(&self, fs: &Fs, piece: &mut Vec<u8>) -> Result<(), FsError> {
-        piece.clear();
         let Content::Follow(file) = &self.content else {
             return fs.read_content(&self.content, self.end, PIECE, piece);
         };
@@ -231,7 +251,8 @@ fn follow<'a>(
             watches.push(Watches::of(&fs.call(), &file.node));
             match fs.content(0, &file.node) {
                 Ok(content) => {
-                    files.push(OpenFile { out: Look::of(print).output(&fs.options), file, content, end: 0 });
+                    let out = Look::of(print).output(&fs.options);
+                    files.push(OpenFile { out, file, content, end: 0, unprinted: Vec::new() });
                 }
                 Err(error) => _ = report_path_error(&file.path, &error),
             }

@@ -359,6 +359,22 @@ fn the_command_tail_searches_again_when_retention_meets_one_of_its_fetches() {
     }
 }
 
+#[test]
+fn the_command_tail_outlasts_retention_that_comes_again_and_again() {
+    for path in
+        ["t/0/tail.jsonl", "t/0@committed/tail.jsonl", "t/all/tail.jsonl", "t/all@committed/tail.jsonl"]
+    {
+        for fetches in [1, 4, 8, 12, 19] {
+            let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+            cluster.fill(0, 0..40, 0);
+            cluster.with(|state| state.expiring_fetches = fetches);
+            let script = format!("topicfs tail -n 3 -o tail_records=50 {} {path}", cluster.spec());
+            let (code, output, said) = bash(directory.path(), &script);
+            assert_eq!((code, offsets(output)), (0, vec![37, 38, 39]), "{path}, {fetches}: {said}");
+        }
+    }
+}
+
 /// The mount keeps neither the outcomes nor the maps of so many runs, and has to find the same ones again.
 #[test]
 fn a_committed_log_keeps_its_bytes_when_the_cleaner_removes_committed_records() {

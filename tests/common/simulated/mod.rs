@@ -64,6 +64,8 @@ pub struct State {
     pub change: Option<(usize, Change)>,
     /// This changes the logs before the next fetch is answered.
     pub change_at_fetch: Option<Change>,
+    /// Before each of the next so many fetches, retention deletes the first record of each partition.
+    pub expiring_fetches: usize,
     /// With a value, the cluster has a group, which so many more listings miss.
     pub handover: Option<usize>,
     /// The leaders name this broker for all fetches, as they do for a client with `client.rack`.
@@ -106,6 +108,7 @@ impl SimulatedCluster {
             retention: None,
             change: None,
             change_at_fetch: None,
+            expiring_fetches: 0,
             handover: None,
             follower: None,
             newest_fetch: 13,
@@ -199,6 +202,10 @@ impl Shared {
                 state.traffic.fetches += 1;
                 if let Some(change) = state.change_at_fetch.take() {
                     change(&mut state.logs);
+                }
+                if state.expiring_fetches > 0 {
+                    state.expiring_fetches -= 1;
+                    state.logs.iter_mut().for_each(|log| log.delete_before(log.start + 1));
                 }
                 request.encode(&fetch::answer(&mut state, &self.changed, broker, &request.decode()))
             }
