@@ -21,6 +21,7 @@ impl Offset {
     }
 
     /// This offset moved by `delta`. The result saturates at `i64::MIN` and `i64::MAX`.
+    #[inline]
     pub const fn plus(self, delta: i64) -> Self {
         Self(self.0.saturating_add(delta))
     }

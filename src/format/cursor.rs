@@ -70,7 +70,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Bytes after a varint with their length. A negative length means null.
-    #[inline]
+    #[inline(always)]
     pub(super) fn nullable_varint_bytes(&mut self) -> Result<Option<&'a [u8]>, RecordFault> {
         let len = self.varint()?;
         self.nullable(len)
@@ -84,7 +84,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn varint(&mut self) -> Result<i32, RecordFault> {
         match *self.bytes {
             [byte, ref rest @ ..] if byte < 0x80 => {
@@ -99,7 +99,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn varlong(&mut self) -> Result<i64, RecordFault> {
         match *self.bytes {
             [byte, ref rest @ ..] if byte < 0x80 => {

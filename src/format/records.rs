@@ -85,7 +85,7 @@ impl<'s> Records<'s> {
 impl<'s> Iterator for Records<'s> {
     type Item = Result<Record<'s>, BatchError>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         match &mut self.0 {
             Kind::Batch(records) => records.next(),
@@ -147,7 +147,7 @@ impl<'s> BatchRecords<'s> {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Result<Record<'s>, BatchError>> {
         if self.index >= self.count {
             return self.finish();

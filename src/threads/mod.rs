@@ -9,7 +9,7 @@
 //! | `allowance` | limits the downloads of the request that a thread works for |
 //! | `pace` | limits the rate of all threads together |
 //! | `progress` | how far the work of a command is |
-//! | `sys` | the I/O priority and the descriptors of a thread |
+//! | `sys` | the I/O priority, the descriptors and the processor cache of a thread |
 
 pub(crate) mod allowance;
 pub(crate) mod background;

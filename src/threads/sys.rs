@@ -1,4 +1,4 @@
-//! The system calls for single threads, which `std` lacks.
+//! The system calls and instructions for single threads, which `std` lacks.
 
 use std::panic::resume_unwind;
 use std::{io, thread};
@@ -25,4 +25,14 @@ pub(crate) fn without_descriptors(work: impl FnOnce() -> io::Result<()> + Send) 
     thread::scope(|scope| {
         thread::Builder::new().spawn_scoped(scope, body)?.join().unwrap_or_else(|panic| resume_unwind(panic))
     })
+}
+
+/// Begins to load the memory of `item` into this thread's processor cache, without waiting for it.
+#[inline]
+pub(crate) fn prefetch<T>(_item: &T) {
+    // SAFETY: Each x86-64 processor has this instruction, and it changes no memory.
+    #[cfg(target_arch = "x86_64")]
+    unsafe {
+        std::arch::x86_64::_mm_prefetch(std::ptr::from_ref(_item).cast(), std::arch::x86_64::_MM_HINT_T0);
+    }
 }

@@ -11,12 +11,16 @@ use std::ops::Range;
 use super::lanes::Section;
 use super::rendering::{BEFORE_ALL, Hit, TurnOutput, max_turn_bytes, turn_bytes};
 use crate::jobs::bookmark::Step;
+use crate::threads::sys::prefetch;
 use crate::units::Timestamp;
 use crate::view::caches::spool::Spool;
 
 const WRITE_BYTES: usize = 256 << 10;
 /// A run of records with so many bytes is written without a copy.
 const UNCOPIED_BYTES: usize = 64 << 10;
+const CACHE_LINE_BYTES: usize = 64;
+/// A processor loads the rest of a longer record by itself.
+const PREFETCHED_BYTES: usize = 1 << 10;
 
 /// Takes the number of a file, and whole records of it. Only the text of a huge batch is cut anywhere. The first call for each file has the header, which may be empty.
 pub(crate) type Sink<'a> = &'a mut (dyn FnMut(usize, &[u8]) -> io::Result<()> + Send);
@@ -195,11 +199,11 @@ impl LaneQueue {
     /// Takes the next hits of the first turn, as far as their times are due.
     fn take_run(&mut self, is_due: impl Fn(Timestamp) -> bool) -> Option<(&TurnOutput, Range<usize>)> {
         let (rendered, _) = self.turns.front()?;
-        let (first, is_due) = (self.written, |hit: &Hit| is_due(hit.time.max(self.newest)));
+        let (first, is_due) = (self.written, |time: Timestamp| is_due(time.max(self.newest)));
         // The times rise. A run is usually either the whole turn, or short.
-        self.written = match rendered.hits.last().is_some_and(is_due) {
+        self.written = match is_due(rendered.newest) {
             true => rendered.hits.len(),
-            false => first + 1 + rendered.hits[first + 1..].iter().take_while(|hit| is_due(hit)).count(),
+            false => first + 1 + rendered.hits[first + 1..].iter().take_while(|hit| is_due(hit.time)).count(),
         };
         Some((rendered, first..self.written))
     }
@@ -222,7 +226,16 @@ impl MergedOutput<'_> {
         let position = |hit: usize| rendered.hits[..hit].last().map_or(0, |previous| previous.text_end);
         let first = hits.start + skipped as usize;
         self.write(&rendered.text, position(first)..position(first + taken as usize))?;
-        Ok(position(hits.end) - position(hits.start))
+        // A processor can't foresee so many places, and would wait for each record that another thread has rendered.
+        let (end, len) = (position(hits.end), position(hits.end) - position(hits.start));
+        let next = rendered
+            .text
+            .in_rest(&(end..rendered.text.len()))?
+            .iter()
+            .take(len.min(PREFETCHED_BYTES) + CACHE_LINE_BYTES);
+        next.step_by(CACHE_LINE_BYTES).for_each(prefetch);
+        rendered.hits.get(hits.end + 1 + CACHE_LINE_BYTES / size_of::<Hit>()).into_iter().for_each(prefetch);
+        Ok(len)
     }
 
     fn write(&mut self, text: &Spool, part: Range<usize>) -> io::Result<()> {

@@ -137,7 +137,7 @@ impl Spool {
     }
 
     /// Returns those of the bytes `part` that are in memory.
-    fn in_rest(&self, part: &Range<usize>) -> io::Result<&[u8]> {
+    pub(crate) fn in_rest(&self, part: &Range<usize>) -> io::Result<&[u8]> {
         let part = part.start.saturating_sub(self.written)..part.end.saturating_sub(self.written);
         self.rest.get(part).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
