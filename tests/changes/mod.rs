@@ -4,6 +4,7 @@ mod churn;
 mod events;
 mod follow;
 mod load;
+mod periods;
 mod race;
 mod running_broker;
 mod sharing;

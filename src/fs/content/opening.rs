@@ -83,10 +83,8 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
             Content::Manifest(Arc::new(ManifestText::from_source(call, *form)))
         }
         _ => match fs.contents.shared_file(call, handles, node)? {
-            Some(Content::Merged(merged)) => {
-                merged.note_opening();
-                Content::Merged(merged)
-            }
+            Some(Content::Merged(merged)) => merged.note_opening().map(|()| Content::Merged(merged))?,
+            Some(Content::Filtered(file)) => file.pass_older_segments().map(|()| Content::Filtered(file))?,
             Some(content) => content,
             None => Content::Bytes(Arc::new(texts::small_file(fs, call, node)?)),
         },

@@ -21,7 +21,7 @@ use crate::view::files::measuring::Goal;
 use crate::view::files::place::PlaceInLog;
 use crate::view::files::progress::Progress;
 use crate::view::files::render::{for_each_batch, for_each_record, visit_measured};
-use crate::view::find::passing::{Candidate, Passing, Step, Walk};
+use crate::view::find::passing::{Candidate, Filter, Passing, Step, Walk};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::Visible;
@@ -36,6 +36,8 @@ pub struct Filtered {
     passing: Passing,
     format: Format,
     generation: u64,
+    /// The file has no record below this offset, so retention there doesn't concern it.
+    needed_from: Mutex<Offset>,
     found: Mutex<KnownPieces>,
     rendered: Mutex<Option<(usize, Arc<Spool>)>>,
 }
@@ -77,7 +79,23 @@ impl Filtered {
         let found = KnownPieces { pieces, walk, is_done: false, wanted: u64::MAX, damage: None };
         let (found, rendered) = (Mutex::new(found), Mutex::default());
         let generation = passing.view.partition.generation();
-        Self { passing, format, generation, found, rendered }
+        Self { needed_from: Mutex::new(passing.range.start), passing, format, generation, found, rendered }
+    }
+
+    /// Passes the segments of a data directory that lie before a period. Call it when the file is opened, since retention may delete
+    /// them before the first read. A cluster's period begins at its first record anyway.
+    pub(crate) fn pass_older_segments(&self) -> Result<(), LogError> {
+        let (Passing { filter, view, .. }, from) = (&self.passing, *self.needed_from.lock());
+        if let Filter::Period(period) = filter
+            && !view.partition.makes_segments()
+            && !view.partition.has_far_files()
+        {
+            let first = self.passing.snapshot()?.pass_segments_before(*period, from)?;
+            // A segment that is already gone may have had records of the period.
+            self.check_from(from)?;
+            *self.needed_from.lock() = first;
+        }
+        Ok(())
     }
 
     /// Fails if anything from `offset` on has changed since the file was created.
@@ -85,7 +103,7 @@ impl Filtered {
     /// # Errors
     /// [`LogError::Stale`], or if the partition can't be listed.
     pub(super) fn check_from(&self, offset: Offset) -> Result<(), LogError> {
-        let partition = &self.passing.view.partition;
+        let (partition, offset) = (&self.passing.view.partition, offset.max(*self.needed_from.lock()));
         if partition.untouched_since(self.generation)? > offset || partition.first_on_disk()? > offset {
             return Err(partition.stale());
         }
@@ -245,6 +263,7 @@ impl Filtered {
     ) -> Result<Option<Rendered>, ViewError> {
         self.passing.filter.prepare(u64::MAX)?;
         let snapshot = &self.passing.snapshot()?;
+        walk.skip_to(*self.needed_from.lock());
         loop {
             if let Some(rest) = block.as_mut().filter(|rest| rest.from < end.min(rest.block.last().next())) {
                 let rendered;
@@ -424,6 +443,7 @@ impl Filtered {
         }
         // If a step costs too much, the walk stays where it was.
         let mut walk = found.walk.clone();
+        walk.skip_to(*self.needed_from.lock());
         let step = self.passing.step(snapshot, &mut walk, left)?;
         self.check_from(found.walk.finished_to())?;
         match step {

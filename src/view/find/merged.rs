@@ -143,8 +143,9 @@ impl Merged {
     }
 
     /// Lets the next round begin at once, so that a program which opens the file gets all records up to now.
-    pub(crate) fn note_opening(&self) {
+    pub(crate) fn note_opening(&self) -> Result<(), LogError> {
         self.rounds.lock().last_added = None;
+        self.shares().iter().try_for_each(|share| share.records.pass_older_segments())
     }
 
     fn shares(&self) -> Arc<Vec<Arc<Share>>> {

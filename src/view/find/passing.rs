@@ -364,6 +364,12 @@ impl Walk {
         Self { finished_to: offset, map: None, period_end: None, skips: None }
     }
 
+    pub(super) fn skip_to(&mut self, offset: Offset) {
+        if self.finished_to < offset {
+            *self = Self::from(offset);
+        }
+    }
+
     /// Returns the offset below which all records are finished.
     pub(super) const fn finished_to(&self) -> Offset {
         self.finished_to

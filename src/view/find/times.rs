@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use crate::log::LogError;
-use crate::log::partition::ALL_OFFSETS;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::times::{TimeMatch, Times};
 use crate::log::segment::{Segment, time_hint};
 use crate::log::sidecar::open_if_final;
@@ -136,6 +136,22 @@ impl Snapshot {
         } else {
             times.offsets_of(period).unwrap_or(none)
         }))
+    }
+
+    /// Returns the end of the sealed segments from `from` on that have no record of a period, as far as that is cheap to find out.
+    pub(super) fn pass_segments_before(&self, period: Period, mut from: Offset) -> Result<Offset, LogError> {
+        let (segments, mut cheap) = (self.segments()?, CHEAP_BYTES);
+        for segment in
+            segments.iter().skip(Partition::holder(segments, from)?).take_while(|one| !one.is_active())
+        {
+            let left =
+                if self.is_older_by_index(segment, period.from) { &mut u64::MAX.clone() } else { &mut cheap };
+            if self.offsets_of(segment, period, left)?.is_none_or(|(first, stop)| first < stop) {
+                break;
+            }
+            from = segment.next_segment_offset();
+        }
+        Ok(from)
     }
 
     /// Returns the first record at or after `time`, like a broker that answers ListOffsets. Transaction markers and
