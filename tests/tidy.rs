@@ -20,6 +20,9 @@ const APART: [&[&str]; 2] = [&["jobs", "reader", "config"], &["mount", "fuse", "
 const VIEW: [&str; 10] =
     ["formats", "error", "scope", "caches", "dump", "records", "files", "find", "reports", "released"];
 
+/// The same for `query`.
+const QUERY: [&str; 3] = ["condition", "columns", "search"];
+
 /// The most files that may import each other in one circle, and in all circles together.
 const MAX_CIRCLE: usize = 12;
 const MAX_IN_CIRCLES: usize = 60;
@@ -197,15 +200,15 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn a_folder_of_view_imports_only_from_those_before_it() {
-    let rank = |module: &str| {
-        VIEW.iter().position(|folder| {
-            module.strip_prefix("view::").and_then(|rest| rest.split("::").next()) == Some(folder)
-        })
-    };
-    for (module, imported) in imports().iter().filter(|(module, _)| module.starts_with("view::")) {
-        for other in imported.iter().filter(|other| other.starts_with("view")) {
-            assert!(rank(other).is_some() && rank(other) <= rank(module), "{module} imports {other}");
+fn a_part_of_view_or_query_imports_only_from_those_before_it() {
+    for (layer, parts) in [("view", &VIEW[..]), ("query", &QUERY)] {
+        let rank = |module: &str| parts.iter().position(|part| module.split("::").nth(1) == Some(part));
+        for (module, imported) in
+            imports().iter().filter(|(module, _)| module.starts_with(&format!("{layer}::")))
+        {
+            for other in imported.iter().filter(|other| other.starts_with(layer)) {
+                assert!(rank(other).is_some() && rank(other) <= rank(module), "{module} imports {other}");
+            }
         }
     }
 }

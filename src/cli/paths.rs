@@ -158,7 +158,15 @@ pub(super) fn file_to_print(
     print: &PrintArgs,
     code: &mut ExitCode,
 ) -> Option<ExistingPath> {
-    part_to_print(fs, found, print, code, |file| Ok(file.node.clone())).map(|(file, _)| file)
+    let mut found = found.clone();
+    loop {
+        let file = file_in_format(fs, &found, print, code)?;
+        // The kernel repeats such a look-up for a mount. Opening the file reports any error.
+        if !gaps::compare_uploads(&fs.call(), &file.node).unwrap_or(false) {
+            return Some(file);
+        }
+        found.node = fs.resolve(&found.path).unwrap_or(found.node);
+    }
 }
 
 /// Like [`file_to_print`], for a stream. Its plan checks a tiered log for overlapping uploads, and only where it reads.
@@ -174,33 +182,8 @@ pub(super) fn file_to_stream(
     }
 }
 
-/// Like [`file_to_print`], and also returns the part of the file that is read. Only its uploads to a tiered store are compared.
-pub(super) fn part_to_print(
-    fs: &Fs,
-    found: &ExistingPath,
-    print: &PrintArgs,
-    code: &mut ExitCode,
-    part_of: impl Fn(&ExistingPath) -> Result<Node, FsError>,
-) -> Option<(ExistingPath, Result<Node, FsError>)> {
-    let mut found = found.clone();
-    let mut was_stale = false;
-    loop {
-        let file = file_in_format(fs, &found, print, code)?;
-        let part = part_of(&file);
-        // The kernel repeats such a look-up for a mount. Opening the file reports any error.
-        let has_changed =
-            gaps::compare_uploads(&fs.call(), part.as_ref().unwrap_or(&file.node)).unwrap_or(false);
-        // The search for the part may have compared uploads too. Now all of the file's are compared, so one more try is enough.
-        let is_stale = part.as_ref().is_err_and(|error| error.errno() == libc::ESTALE);
-        if !has_changed && (!is_stale || was_stale) {
-            return Some((file, part));
-        }
-        was_stale |= is_stale;
-        found.node = fs.resolve(&found.path).unwrap_or(found.node);
-    }
-}
-
-fn file_in_format(
+/// Like [`file_to_print`], but compares no uploads to a tiered store.
+pub(super) fn file_in_format(
     fs: &Fs,
     found: &ExistingPath,
     print: &PrintArgs,

@@ -8,7 +8,9 @@ use anyhow::ensure;
 
 use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs, TailCount};
 use super::output::{self, Stdout};
-use super::paths::{Followed, Operands, open_for, part_to_print, paths_to_print, report_invalid_path};
+use super::paths::{
+    Followed, Operands, file_in_format, file_to_print, open_for, paths_to_print, report_invalid_path,
+};
 use super::pretty::{Look, Output};
 use super::status::report_path_error;
 use super::stream::Stream;
@@ -84,10 +86,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
         let (shown, mut opened) = match opened {
-            Ok(LastLines { node, content, start, unprinted }) => (
-                ExistingPath { path: file.path.clone(), node },
-                OpenFile { out: look.output(&fs.options), file, content, end: start, unprinted },
-            ),
+            Ok((node, opened)) => (ExistingPath { node, ..file }, opened),
             Err(error) => {
                 code = report_invalid_path(&fs, &file.path, &error);
                 continue;
@@ -127,47 +126,32 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     Ok(code)
 }
 
-/// An open file that has the requested lines from the position `start` on.
-struct LastLines {
-    node: Node,
-    content: Content,
-    start: u64,
-    /// The first bytes of these lines.
-    unprinted: Vec<u8>,
-}
-
-impl LastLines {
-    /// Also reads the first bytes. Until they are printed, the lines can still be searched again.
-    fn open(fs: &Fs, node: Node, lines: Lines) -> Result<Self, FsError> {
-        let ((content, start), mut unprinted) = (open_at_lines(fs, &node, lines)?, Vec::new());
-        // The next read meets any other error again.
-        if node.follow_start().is_none()
-            && let Err(error) = fs.read_content(&content, start, PIECE, &mut unprinted)
-            && error.errno() == libc::ESTALE
-        {
-            return Err(error);
-        }
-        Ok(Self { node, content, start, unprinted })
-    }
-}
+/// The node that has the requested lines of a file, and the file, open at the first of them.
+type LastLines<'a> = (Node, OpenFile<'a>);
 
 /// Returns the file that a path stands for, and opens it. `None` if an error was reported.
 ///
-/// If retention or the cleaner comes between the look-up and the first line, the last lines are searched again.
-fn open_last_lines(
-    fs: &Fs,
+/// If the log changes between the look-up and the first line, as by retention or a comparison of uploads, the last lines are searched again.
+fn open_last_lines<'a>(
+    fs: &'a Fs,
     found: &ExistingPath,
     print: &PrintArgs,
     code: &mut ExitCode,
     lines: Lines,
-) -> Option<(ExistingPath, Result<LastLines, FsError>)> {
+) -> Option<(ExistingPath, Result<LastLines<'a>, FsError>)> {
     // `-n +N` asks for the first records too, so their loss is an error.
     let mut retries = if matches!(lines, Lines::Last(_)) { RETRIES } else { 0 };
     let mut found = found.clone();
     loop {
-        let (file, last) =
-            part_to_print(fs, &found, print, code, |file| last_records(fs, &found, file, lines))?;
-        let opened = last.and_then(|node| LastLines::open(fs, node, lines));
+        let file = match lines {
+            // Opening compares only the uploads to a tiered store that have these lines.
+            Lines::Last(_) => file_in_format(fs, &found, print, code)?,
+            Lines::From(_) => file_to_print(fs, &found, print, code)?,
+        };
+        let opened = last_records(fs, &found, &file, lines).and_then(|node| {
+            let (content, start) = open_at_lines(fs, &node, lines)?;
+            Ok((node, OpenFile::new(fs, print, file.clone(), content, start).with_first_bytes(fs)?))
+        });
         let may_retry = retries > 0 && opened.as_ref().is_err_and(|error| error.errno() == libc::ESTALE);
         let Some(Ok(node)) = may_retry.then(|| fs.resolve(&found.path)) else { return Some((file, opened)) };
         found.node = node;
@@ -185,7 +169,22 @@ struct OpenFile<'a> {
     out: Output<'a>,
 }
 
-impl OpenFile<'_> {
+impl<'a> OpenFile<'a> {
+    fn new(fs: &'a Fs, print: &PrintArgs, file: ExistingPath, content: Content, end: u64) -> Self {
+        Self { out: Look::of(print).output(&fs.options), file, content, end, unprinted: Vec::new() }
+    }
+
+    /// Fails only if the file is outdated. The next read meets any other error again.
+    fn with_first_bytes(mut self, fs: &Fs) -> Result<Self, FsError> {
+        if self.file.node.follow_start().is_none()
+            && let Err(error) = fs.read_content(&self.content, self.end, PIECE, &mut self.unprinted)
+            && error.errno() == libc::ESTALE
+        {
+            return Err(error);
+        }
+        Ok(self)
+    }
+
     /// Prints the rest of the file, below a title if there are new lines.
     fn print_new(&mut self, fs: &Fs, mut title: Option<&str>) -> Result<(), ReadError> {
         let mut piece = std::mem::take(&mut self.unprinted);
@@ -250,10 +249,7 @@ fn follow<'a>(
         for file in patterns.take_new(fs, print) {
             watches.push(Watches::of(&fs.call(), &file.node));
             match fs.content(0, &file.node) {
-                Ok(content) => {
-                    let out = Look::of(print).output(&fs.options);
-                    files.push(OpenFile { out, file, content, end: 0, unprinted: Vec::new() });
-                }
+                Ok(content) => files.push(OpenFile::new(fs, print, file, content, 0)),
                 Err(error) => _ = report_path_error(&file.path, &error),
             }
         }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::fs::attributes::estimates;
 use crate::fs::call::Call;
-use crate::fs::names::node::{AllItem, AllKind, Item, Node, RecordsKind};
+use crate::fs::names::node::{Item, Node, RecordsKind};
 use crate::log::LogError;
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
@@ -42,14 +42,11 @@ fn extent(logs: &[(&Snapshot, Range<Offset>)]) -> Total {
     Total::ScannedOffsets(counts.fold(0, u64::saturating_add))
 }
 
-/// Returns the size of the logs and ranges of offsets among these files. Only a search would find the size of other files.
+/// Returns the size of the ranges of offsets among these files. Only a search would find the size of other files.
 pub(super) fn extent_of_files<'a>(call: &Call<'_>, nodes: impl Iterator<Item = &'a Node>) -> Total {
-    let is_log = |node: &&Node| match node {
-        Node::Of(_, Item::Records(records)) => records.kind != RecordsKind::Tail,
-        Node::OfAll(_, AllItem::Records(records)) => records.kind == AllKind::Log,
-        _ => false,
-    };
-    let selections = nodes.filter(is_log).flat_map(|node| estimates::selections(call, node)).flatten();
+    let is_range =
+        |node: &&Node| matches!(node, Node::Of(_, Item::Records(of)) if of.kind != RecordsKind::Tail);
+    let selections = nodes.filter(is_range).flat_map(|node| estimates::selections(call, node)).flatten();
     let logs =
         Vec::from_iter(selections.filter_map(|(key, offsets)| Some((call.partition(&key).ok()?, offsets))));
     extent(&Vec::from_iter(logs.iter().map(|(log, offsets)| (&**log, offsets.clone()))))

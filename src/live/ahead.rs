@@ -180,9 +180,6 @@ impl Shared {
     pub(super) fn read_on(self: &Arc<Self>, partition: &Arc<ClusterPartition>, offsets: &Range<Offset>) {
         self.expect_reader(partition, offsets);
         self.enter_run(partition, offsets);
-        if self.skips_cache() {
-            held::free_passed(&partition.state.lock().runs, offsets.start);
-        }
     }
 
     fn enter_run(self: &Arc<Self>, partition: &Arc<ClusterPartition>, offsets: &Range<Offset>) {

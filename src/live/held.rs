@@ -11,6 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::live::runs::{Run, Runs, Stored};
+use crate::log::source::on_demand::MAX_UNCACHED_PARTITIONS;
 use crate::storage::cache::DiskCache;
 use crate::units::Offset;
 
@@ -19,8 +20,6 @@ pub(super) const AHEAD_BYTES: u64 = 12 << 20;
 pub(super) const ANSWER_BYTES: u64 = 4 << 20;
 /// Partitions are read unevenly, so this leaves some room.
 const MAX_HELD_BYTES: usize = 24 << 20;
-/// The runs of more partitions would not fit, so their reader uses the cache.
-const MAX_PARTITIONS: usize = 128;
 /// A short read is cached as usual, which takes a few milliseconds.
 const CACHED_BYTES: u64 = 32 << 20;
 
@@ -35,7 +34,7 @@ pub(super) struct Held {
 impl Held {
     /// Notes how many partitions are read side by side.
     pub(super) fn note_partitions(&self, count: usize) {
-        self.is_too_wide.fetch_or(count > MAX_PARTITIONS, Ordering::Relaxed);
+        self.is_too_wide.fetch_or(count > MAX_UNCACHED_PARTITIONS, Ordering::Relaxed);
     }
 
     pub(super) fn is_too_wide(&self) -> bool {

@@ -64,6 +64,8 @@ fn compare(source: &Path, options: &str, turn: usize) -> bool {
         // A mount refuses to open a file that is known to lack its end.
         assert!(cat.bytes == bytes || !is_whole && cat.bytes.starts_with(&bytes), "{case}: {}", cat.messages);
 
+        let lines = Vec::from_iter(cat.messages.lines());
+        assert_eq!(BTreeSet::from_iter(&lines).len(), lines.len(), "{case}: {}", cat.messages);
         assert_eq!((stream.has_failed, &stream.messages), (cat.has_failed, &cat.messages), "{case}");
         let drops_aborted_batches = options.contains("committed") && ["log", "dump"].contains(&format);
         assert!(stream.bytes == cat.bytes || drops_aborted_batches, "{case}");

@@ -14,7 +14,6 @@ use crate::fs::names::tails::{self, TailStart};
 use crate::fs::open_files::handles::Handles;
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::on_demand::Visit;
-use crate::units::Offset;
 use crate::view::scope::Isolation;
 
 /// Whether a new look-up could return the same node: its segments are still the same, and its first record is not
@@ -42,15 +41,14 @@ pub(crate) fn is_current(call: &Call<'_>, handles: &Handles, node: &Node) -> Res
 /// # Errors
 /// [`FsError::NotFound`] when the partition is gone, or if it can't be listed.
 pub(crate) fn check_in_place_changes(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
-    let all = Offset(i64::MIN)..Offset(i64::MAX);
     let has_changed = match node {
         Node::Of(key, item) => {
             let offsets = match item {
                 Item::Record(offset, ..) => *offset..offset.next(),
-                Item::Records(Records { start, end, .. }) => *start..end.unwrap_or(all.end),
+                Item::Records(Records { start, end, .. }) => *start..end.unwrap_or(ALL_OFFSETS.end),
                 // The look-up of this name has checked it.
                 Item::Number(Number::Exactly(_)) => return Ok(()),
-                _ => all,
+                _ => ALL_OFFSETS,
             };
             call.view(key)?.partition.check_in_place_changes(offsets)
         }
@@ -58,7 +56,7 @@ pub(crate) fn check_in_place_changes(call: &Call<'_>, node: &Node) -> Result<(),
             let partitions = call.partitions(key)?;
             partitions
                 .iter()
-                .fold(false, |found, one| one.partition.check_in_place_changes(all.clone()) | found)
+                .fold(false, |found, one| one.partition.check_in_place_changes(ALL_OFFSETS) | found)
         }
         _ => false,
     };

@@ -24,6 +24,7 @@ use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::Content;
 use crate::fs::{narrowing, schemas};
 use crate::log::pattern::has_wildcards;
+use crate::log::source::on_demand::MAX_UNCACHED_PARTITIONS;
 use crate::threads::progress::Total;
 use crate::units::Offset;
 use crate::units::TopicPartition;
@@ -359,15 +360,14 @@ pub enum ReadError {
 
 /// Whether no batch of `files` is read twice: neither by these files, nor by one of the `later` patterns.
 pub(crate) fn are_read_once(files: &[ExistingPath], later: &[String]) -> bool {
-    /// More files count as read again: they share their requests only if they are fetched far ahead, into the cache.
-    const MAX_FILES: usize = 128;
     let topics =
         HashSet::<_>::from_iter(files.iter().filter_map(|file| file.node.topic()).map(|topic| &**topic));
     let partitions = HashSet::<_>::from_iter(
         files.iter().filter_map(|file| file.node.partition()).map(|key| (&key.topic, &key.label)),
     );
     let mut later_topics = later.iter().filter_map(|pattern| components(pattern).next());
-    files.len() <= MAX_FILES
+    // More files share their requests only if they are fetched far ahead, into the cache.
+    files.len() <= MAX_UNCACHED_PARTITIONS
         && files.iter().all(|file| file.node.takes_one_pass())
         && (topics.len() == files.len() || partitions.len() == files.len())
         && !later_topics.any(|name| has_wildcards(name) || topics.contains(ViewName::parse(name).label))

@@ -9,6 +9,7 @@ use crate::jobs::faults::Faults;
 use crate::jobs::observer::path_of;
 use crate::jobs::splits::Watch;
 use crate::log::LogError;
+use crate::log::gap::Gap;
 use crate::query::columns::Types;
 use crate::query::condition::Condition;
 use crate::reader::key_order::KeyOrder;
@@ -69,11 +70,12 @@ impl<'a> Verdict<'a> {
             .split_at(turn.gaps.len().saturating_sub(usize::from(piece.progress == Progress::Failed)));
         if let Some(rows) = lane.rows() {
             self.tables.add_turn(piece, rows, turn, &mut self.faults);
-            let others = passed.iter().filter(|gap| gap.deleted_offsets().is_none());
-            self.faults.add_gaps(view, &Vec::from_iter(others.cloned()));
-        } else {
-            self.faults.add_gaps(view, passed);
         }
+        // A table judges its deletions itself. Before a failure, a gap that has had its warning needs no second message.
+        let is_told = |gap: &&Gap| {
+            lane.rows().is_some() && gap.deleted_offsets().is_some() || gap.is_logged && !fatal.is_empty()
+        };
+        self.faults.add_gaps(view, &Vec::from_iter(passed.iter().filter(|gap| !is_told(gap)).cloned()));
         fatal.iter().for_each(|gap| self.faults.add(gap.to_string()));
         let name = || path_of(&view.partition.name);
         if let Some(split) = &mut self.split {

@@ -61,11 +61,6 @@ pub trait OnDemand {
     /// Says how often the process needs the records that it reads from now on.
     fn expect_reads(&self, _reads: Reads) {}
 
-    /// Returns the last value of [`Self::expect_reads`].
-    fn expected_reads(&self) -> Reads {
-        Reads::Repeated
-    }
-
     /// Says that all records must come from the source itself, and that none may stay in the cache.
     fn bypass_cache(&self) {}
 
@@ -196,6 +191,9 @@ pub enum Reads {
     /// Any record may be read again.
     Repeated,
 }
+
+/// The runs of more partitions would not fit into memory, so their reader uses the cache even with [`Reads::Once`].
+pub(crate) const MAX_UNCACHED_PARTITIONS: usize = 128;
 
 /// The values to request for each partition when many are read together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
