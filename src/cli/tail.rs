@@ -131,7 +131,7 @@ type LastLines<'a> = (Node, OpenFile<'a>);
 
 /// Returns the file that a path stands for, and opens it. `None` if an error was reported.
 ///
-/// If the log changes between the look-up and the first line, as by retention or a comparison of uploads, the last lines are searched again.
+/// The last lines are searched again if retention, the cleaner or a comparison of uploads outdates the file before its first line.
 fn open_last_lines<'a>(
     fs: &'a Fs,
     found: &ExistingPath,

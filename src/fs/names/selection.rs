@@ -11,6 +11,8 @@ use crate::fs::names::node::{
 use crate::log::partition::ALL_OFFSETS;
 use crate::units::{Offset, Period};
 
+const NO_END: Offset = ALL_OFFSETS.end;
+
 pub(in crate::fs) struct NodeSelection {
     /// Chooses among the records with these offsets.
     pub(in crate::fs) kind: AllKind,
@@ -51,12 +53,7 @@ impl NodeSelection {
                     RecordsKind::Range => (AllKind::Range, Coverage::File),
                     RecordsKind::Segment => (AllKind::Range, Coverage::Segment),
                 };
-                alike(
-                    kind,
-                    coverage,
-                    records.start..records.end.unwrap_or(ALL_OFFSETS.end),
-                    Some(records.generation),
-                )
+                alike(kind, coverage, records.start..records.end.unwrap_or(NO_END), Some(records.generation))
             }
             Node::Of(_, Item::Timed(of)) => file(AllKind::Period(of.period), of.start..of.end, of.generation),
             Node::Of(_, Item::Table(of)) => file(AllKind::Table(of.period), of.start..of.end, of.generation),
@@ -83,7 +80,7 @@ impl NodeSelection {
                     FollowStart::Offset(start) => (AllKind::Log, start),
                     FollowStart::Time(from) => (AllKind::Period(Period { from, ..Period::ALL }), Offset(0)),
                 };
-                alike(kind, Coverage::Endless, start..ALL_OFFSETS.end, None)
+                alike(kind, Coverage::Endless, start..NO_END, None)
             }
         })
     }
@@ -108,9 +105,6 @@ impl AllRecords {
     /// Returns the offsets of each partition.
     pub(in crate::fs) fn offsets(&self) -> impl Iterator<Item = Range<Offset>> {
         let end = |index| self.ends.as_ref().and_then(|ends| ends.get(index).copied());
-        self.starts
-            .iter()
-            .enumerate()
-            .map(move |(index, start)| *start..end(index).unwrap_or(ALL_OFFSETS.end))
+        self.starts.iter().enumerate().map(move |(index, start)| *start..end(index).unwrap_or(NO_END))
     }
 }

@@ -226,14 +226,11 @@ impl MergedOutput<'_> {
         let position = |hit: usize| rendered.hits[..hit].last().map_or(0, |previous| previous.text_end);
         let first = hits.start + skipped as usize;
         self.write(&rendered.text, position(first)..position(first + taken as usize))?;
-        // A processor can't foresee so many places, and would wait for each record that another thread has rendered.
         let (end, len) = (position(hits.end), position(hits.end) - position(hits.start));
-        let next = rendered
-            .text
-            .in_rest(&(end..rendered.text.len()))?
-            .iter()
-            .take(len.min(PREFETCHED_BYTES) + CACHE_LINE_BYTES);
-        next.step_by(CACHE_LINE_BYTES).for_each(prefetch);
+        // A processor can't foresee so many places, and would wait for each record that another thread has rendered.
+        let next = rendered.text.in_rest(&(end..rendered.text.len()))?;
+        let likely_len = len.min(PREFETCHED_BYTES) + CACHE_LINE_BYTES;
+        next.iter().take(likely_len).step_by(CACHE_LINE_BYTES).for_each(prefetch);
         rendered.hits.get(hits.end + 1 + CACHE_LINE_BYTES / size_of::<Hit>()).into_iter().for_each(prefetch);
         Ok(len)
     }

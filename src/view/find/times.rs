@@ -141,11 +141,10 @@ impl Snapshot {
     /// Returns the end of the sealed segments from `from` on that have no record of a period, as far as that is cheap to find out.
     pub(super) fn pass_segments_before(&self, period: Period, mut from: Offset) -> Result<Offset, LogError> {
         let (segments, mut cheap) = (self.segments()?, CHEAP_BYTES);
-        for segment in
-            segments.iter().skip(Partition::holder(segments, from)?).take_while(|one| !one.is_active())
-        {
-            let left =
-                if self.is_older_by_index(segment, period.from) { &mut u64::MAX.clone() } else { &mut cheap };
+        let later = segments.iter().skip(Partition::holder(segments, from)?);
+        for segment in later.take_while(|segment| !segment.is_active()) {
+            let mut unlimited = u64::MAX;
+            let left = if self.is_older_by_index(segment, period.from) { &mut unlimited } else { &mut cheap };
             if self.offsets_of(segment, period, left)?.is_none_or(|(first, stop)| first < stop) {
                 break;
             }
