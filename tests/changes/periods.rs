@@ -25,7 +25,7 @@ fn retention_fails_an_open_period_only_if_it_deletes_records_of_it() {
         let partition = directory.path().join("data/t-0");
         let base_of = |name: &String| name.strip_suffix(".log")?.parse::<usize>().ok();
         let bases = Vec::from_iter(names(&partition).iter().filter_map(base_of));
-        let Some(mounted) = Mounted::with(&directory.path().join("data"), "") else { return };
+        let Some(mounted) = Mounted::with(directory.path().join("data"), "") else { return };
 
         let (from, kept) = (numbers.below(RECORDS), bases[1 + numbers.below(bases.len() - 1)]);
         let open =
@@ -47,7 +47,7 @@ fn retention_fails_an_open_period_only_if_it_deletes_records_of_it() {
             match file.read_to_string(&mut text) {
                 Ok(_) => assert!(text == expected, "{case}"),
                 Err(error) => {
-                    assert!(from < kept && error.raw_os_error() == Some(libc::ESTALE), "{case}: {error}")
+                    assert!(from < kept && error.raw_os_error() == Some(libc::ESTALE), "{case}: {error}");
                 }
             }
         }
