@@ -412,6 +412,10 @@ impl OnDemand for ClusterSource {
         self.shared.reads_once.store(reads == Reads::Once, Ordering::Relaxed);
     }
 
+    fn expected_reads(&self) -> Reads {
+        if self.shared.reads_once.load(Ordering::Relaxed) { Reads::Once } else { Reads::Repeated }
+    }
+
     fn bypass_cache(&self) {
         self.shared.cache.bypass();
     }
