@@ -56,6 +56,8 @@ struct Member {
     paused: Option<(Instant, Pauses)>,
     /// The number of answers since the last one with records.
     idle_waits: u8,
+    /// When the last answer with records came, or the partition joined.
+    grown_at: Instant,
     /// The number of answers that have come after a reader had timed out.
     recoveries: u32,
 }
@@ -74,6 +76,8 @@ struct Report {
     /// The last stable offset may move a moment after the end, without an answer that says so. So while a transaction is open,
     /// readers look again after the next idle wait.
     idle_waits: u8,
+    /// Other partitions may end that wait at once, while readers still reuse the older offset. So they look again when it is outdated.
+    is_stable_outdated: bool,
 }
 
 impl Shared {
@@ -173,6 +177,7 @@ impl BrokerFollower {
                 reported: None,
                 paused: None,
                 idle_waits: 0,
+                grown_at: Instant::now(),
                 recoveries: 0,
             }));
         }
@@ -261,6 +266,9 @@ impl Member {
         let has_grown = fetched.is_some_and(|fetched| fetched.high_watermark > at.from);
         (self.paused, self.idle_waits) =
             (None, if has_grown { 0 } else { self.idle_waits.saturating_add(1) });
+        if has_grown {
+            self.grown_at = Instant::now();
+        }
         let mut state = self.partition.state.lock();
         state.follow_refusal = None;
         self.recoveries = self.recoveries.wrapping_add(u32::from(std::mem::take(&mut state.has_timed_out)));
@@ -311,6 +319,9 @@ impl Member {
             recoveries: self.recoveries,
             siblings: topic.map_or(0, |topic| topic.partitions.len()),
             idle_waits: if is_stable { 0 } else { self.idle_waits.min(1) },
+            is_stable_outdated: !is_stable
+                && state.answers.stable.is_some()
+                && self.grown_at.elapsed() > CURRENT_FOR,
         };
         drop(state);
         if self.reported.replace(new) != Some(new) {

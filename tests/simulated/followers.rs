@@ -296,3 +296,22 @@ while True: os.write(1, os.read(0, int(sys.argv[1])))";
         assert_eq!(offsets(output(len)), Vec::from_iter(0..RECORDS), "reads of {len} bytes");
     }
 }
+
+/// The follower has just asked for the last stable offset, and reuses it while a record of another partition ends its idle wait.
+#[test]
+fn a_committed_follower_gets_a_record_that_closely_follows_the_last_one() {
+    let (cluster, directory) = (SimulatedCluster::start(2, 0), tempfile::tempdir().unwrap());
+    cluster.fill(0, 0..1, 0);
+    cluster.with(|state| state.round_trip = Duration::from_millis(100));
+    let script =
+        format!("exec timeout 60 topicfs tail -qf {} t/0@committed/log.jsonl t/1/log.jsonl", cluster.spec());
+    let mut tail = sh(directory.path(), &script).stdout(Stdio::piped()).start();
+    let lines = BufReader::new(tail.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut committed = lines.filter(|line| line.contains(r#""partition":0"#));
+    for offset in 0..4 {
+        assert_eq!(committed.next().map(offsets), Some(vec![offset]));
+        cluster.fill(0, offset + 1..offset + 2, 0);
+        outlast(Duration::from_millis(300));
+        cluster.fill(1, offset..offset + 1, 0);
+    }
+}
