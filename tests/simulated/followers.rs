@@ -297,14 +297,17 @@ while True: os.write(1, os.read(0, int(sys.argv[1])))";
     }
 }
 
-/// The follower has just asked for the last stable offset, and reuses it while a record of another partition ends its idle wait.
+/// A near replica's answers don't count for the last stable offset.
+/// The follower has just asked the leader for it, and reuses it while a record of another partition ends its idle wait.
 #[test]
 fn a_committed_follower_gets_a_record_that_closely_follows_the_last_one() {
     let (cluster, directory) = (SimulatedCluster::start(2, 0), tempfile::tempdir().unwrap());
     cluster.fill(0, 0..1, 0);
-    cluster.with(|state| state.round_trip = Duration::from_millis(100));
-    let script =
-        format!("exec timeout 60 topicfs tail -qf {} t/0@committed/log.jsonl t/1/log.jsonl", cluster.spec());
+    cluster.with(|state| (state.round_trip, state.follower) = (Duration::from_millis(100), Some(2)));
+    let script = format!(
+        "exec timeout 60 topicfs tail -qf -X client.rack=a {} t/0@committed/log.jsonl t/1/log.jsonl",
+        cluster.spec()
+    );
     let mut tail = sh(directory.path(), &script).stdout(Stdio::piped()).start();
     let lines = BufReader::new(tail.stdout.take().unwrap()).lines().map(Result::unwrap);
     let mut committed = lines.filter(|line| line.contains(r#""partition":0"#));
