@@ -7,7 +7,8 @@ and DuckDB.
   benches/first_read.py DIR [ROUNDS [PATTERN]]
 
 PATTERN chooses among the sets, as in 'json-*'. The jobs of a set run in turns, and must print the same number of bytes. The first run adds a backup
-and an export to DIR, 10 GB. TOPICFS is the program (default `topicfs` in PATH). It needs Go, and this Python needs the package `duckdb`.
+and an export to DIR, 10 GB. TOPICFS is the program (default `topicfs` in PATH). With TOPICFS_OLD, the commands of another one run too.
+It needs Go, and this Python needs the package `duckdb`.
 """
 
 import fnmatch
@@ -39,6 +40,7 @@ from live import (
 SETS = [name + width for width in ("", "-x24") for name in ("kib", "small", "json-none", "json-lz4", "json-zstd")] + ["json-lz4-x1000"]
 # These sets compare the codecs, on records with many short fields.
 CODEC_SETS = ["orders-lz4-x24", "orders-snappy-x24", "orders-gzip-x24"]
+OLD = os.environ.get("TOPICFS_OLD")
 RIVALS = {"kcat", "franz-go", "kcat -J", "DuckDB"}
 FILTERED_SET = "json-lz4-x24"
 KEYED_SET = "orders-lz4-x24"
@@ -105,6 +107,8 @@ def measure_values(directory: Path, topic: str, rounds: int) -> None:
         "mount of the directory": lambda: in_mount(data),
         "mount of the cluster": lambda: in_mount(SOURCE),
     }
+    if OLD:
+        jobs |= {f"old, {name}": functools.partial(piped, OLD, "cat", source, topic) for name, source in [("directory", data), ("backup", backup), ("cluster", SOURCE)]}
     if len(set(compare(topic, jobs, rounds))) > 1:
         sys.exit(f"{topic}: the outputs differ")
 
@@ -112,6 +116,9 @@ def measure_values(directory: Path, topic: str, rounds: int) -> None:
 def measure_jsonl(directory: Path, topic: str, rounds: int) -> None:
     cat = functools.partial(piped, TOPICFS, "cat", "--format", "jsonl")
     jobs = {"kcat -J": lambda: kcat(topic, "-J"), "jsonl, directory": lambda: cat(directory / "data", topic), "jsonl, cluster": lambda: cat(SOURCE, topic)}
+    if OLD:
+        old = functools.partial(piped, OLD, "cat", "--format", "jsonl")
+        jobs |= {"old, jsonl, directory": lambda: old(directory / "data", topic), "old, jsonl, cluster": lambda: old(SOURCE, topic)}
     compare(topic, jobs, rounds)
 
 

@@ -39,6 +39,8 @@ pub mod writer;
 pub use record::{LineHeader, LineRecord};
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
+use std::ops::Deref;
 
 use crate::decode::{Encoder, Notation, Provenance};
 use crate::input::error::LineError;
@@ -109,12 +111,17 @@ impl LineFormat {
 /// If the line isn't a valid record. Never fails for [`LineFormat::Text`], [`LineFormat::Nul`] and
 /// [`LineFormat::Blob`].
 pub fn parse(format: LineFormat, line: &[u8]) -> Result<LineRecord<'_>, LineError> {
-    parse_with(format, line, &Encoder::default()).map(Parsed::into_record)
+    // Only `.jsonl` needs an encoder, and making one would add a fifth to the time of a line of `.tsv`.
+    parse_with(format, line, LazyCell::new(Encoder::default)).map(Parsed::into_record)
 }
 
 /// Like [`parse`], with the schemas of a topic.
 #[inline]
-fn parse_with<'a>(format: LineFormat, line: &'a [u8], encoder: &Encoder) -> Result<Parsed<'a>, LineError> {
+fn parse_with(
+    format: LineFormat,
+    line: &[u8],
+    encoder: impl Deref<Target = Encoder>,
+) -> Result<Parsed<'_>, LineError> {
     let value = || LineRecord { value: Some(Cow::Borrowed(line)), ..LineRecord::default() };
     match format {
         LineFormat::Text | LineFormat::Nul => Ok(Parsed::of_texts(value(), Provenance::New)),
@@ -125,7 +132,7 @@ fn parse_with<'a>(format: LineFormat, line: &'a [u8], encoder: &Encoder) -> Resu
         LineFormat::Json => values::of_document(line),
         LineFormat::Keyed => Ok(values::with_key(line, b"\t")),
         LineFormat::Tsv => tsv::parse_row(input::bare(line)),
-        LineFormat::Jsonl => jsonl::parse_with(input::bare(line), encoder),
+        LineFormat::Jsonl => jsonl::parse_with(input::bare(line), &encoder),
     }
 }
 

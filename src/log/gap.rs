@@ -1,20 +1,16 @@
 //! A place at which an answer lacks records, or may differ from Kafka's.
 
 mod deletions;
+mod warnings;
 
-use std::collections::HashSet;
 use std::fmt;
 use std::ops::Range;
 use std::path::Path;
 
-use parking_lot::Mutex;
-
 use crate::log::problem::{Kind, Problem, Severity};
 use crate::units::Offset;
 pub(crate) use deletions::Deletions;
-
-/// After so many warnings, a mount forgets them and may repeat one.
-const MAX_REMEMBERED: usize = 10_000;
+pub(crate) use warnings::{HeldWarnings, Warnings};
 
 /// A place at which an answer lacks records, or may differ from Kafka's. Its text names the place and the cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,10 +46,6 @@ pub enum Cause {
     /// Nothing tells whether missing offsets matter. For example, compaction may have removed them.
     Unexplained,
 }
-
-/// The gaps that the log has named.
-#[derive(Debug, Default)]
-pub(crate) struct Warnings(Mutex<HashSet<String>>);
 
 impl Gap {
     pub(crate) const fn new(cause: Cause, problem: Problem) -> Self {
@@ -130,22 +122,6 @@ impl fmt::Display for Gap {
                 write!(f, "{file}, {len} bytes at position {position}: {}: {cause}", kind.name())
             }
             _ => write!(f, "{file}: {cause}"),
-        }
-    }
-}
-
-impl Warnings {
-    /// Logs a gap once.
-    pub(crate) fn add(&self, gap: &Gap) {
-        if gap.is_logged {
-            return;
-        }
-        let mut logged = self.0.lock();
-        if logged.len() >= MAX_REMEMBERED {
-            logged.clear();
-        }
-        if logged.insert(gap.to_string()) {
-            tracing::warn!("{gap}");
         }
     }
 }

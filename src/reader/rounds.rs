@@ -5,6 +5,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::log::gap::HeldWarnings;
 use crate::log::partition::announce;
 use crate::opened::source::Opened;
 use crate::reader::cutting::PieceSize;
@@ -64,9 +65,9 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
     let threads = crew.threads.div_ceil(count.max(1));
     let size = &PieceSize::new(work.fullness(&work.begin(count)).is_some());
     let take_turn = |piece: &mut Piece| {
-        let turn = piece.take_turn(work, count);
+        let (turn, warnings) = HeldWarnings::of(|| piece.take_turn(work, count));
         work.fullness(&turn.output).inspect(|fullness| size.learn(turn.read_bytes, *fullness));
-        turn
+        (turn, warnings)
     };
     let whole = std::mem::take(pieces).into_iter();
     let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match work.order() {
@@ -75,12 +76,13 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
         }
         Order::Interleaved => Box::new(whole),
     };
-    let pass_on = |(mut turn, mut piece): (Turn<_>, Piece)| {
+    let pass_on = |((mut turn, mut warnings), mut piece): ((Turn<_>, HeldWarnings), Piece)| {
         let waits = work.order() == Order::Interleaved || piece.is_last && piece.is_fetched();
         while is_wanted(&piece) {
             // Only now have the other threads read all earlier parts of the log.
             piece.release_passed();
             turn.gaps.extend(piece.go_on_if_overtaken());
+            warnings.give();
             receiver.take(&piece, turn).map_err(Some)?;
             if receiver.is_done() {
                 return Err(None);
@@ -93,7 +95,7 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
                 pieces.extend(piece.is_last.then_some(piece));
                 break;
             }
-            turn = take_turn(&mut piece);
+            (turn, warnings) = take_turn(&mut piece);
         }
         Ok(())
     };

@@ -14,9 +14,7 @@ const UNUSABLE: &str = "a summary can't be used";
 pub(super) fn assert_same_without_summaries(session: &Session, command: &str) {
     session.run("rm -rf bare; mkdir bare; cp -rl b bare; rm -f bare/b/data/*/summar*");
     let [with, without] = [".", "bare"].map(|directory| {
-        // Several threads warn of gaps in the order in which they meet them.
-        let script = format!("export TOPICFS_THREADS=1; cd {directory}; {command}");
-        let (status, output, said) = session.command(&script).outcome();
+        let (status, output, said) = session.command(&format!("cd {directory}; {command}")).outcome();
         (
             status,
             output,

@@ -188,6 +188,38 @@ fn the_output_is_the_same_with_any_number_of_threads() {
     }
 }
 
+/// Later segments are short, so their threads reach their gaps first.
+#[test]
+fn warnings_come_in_the_order_of_the_log_with_any_number_of_threads() {
+    for seed in 0..scaled(6) {
+        let numbers = &mut Numbers::new(seed);
+        let (mut segments, mut corrupt, mut next) = (Vec::new(), Vec::new(), 0);
+        for share in 1..=8 {
+            let (base, count) = (next, 4000 / (share * share));
+            next += count;
+            let mut entries = Vec::from_iter((base..next).map(|offset| batch(offset, &[b'x'; 400])));
+            let index = entries.len() - 2 - numbers.below(20);
+            *entries[index].last_mut().unwrap() ^= 1;
+            corrupt.push(format!("{base:020}.log position={}", index * entries[0].len()));
+            segments.push((base, entries));
+        }
+        let (directory, _) =
+            source_with(&Vec::from_iter(segments.iter().map(|(base, all)| (*base, &all[..]))));
+        let threads = 2 + numbers.below(7);
+        let said = |words| {
+            let script = format!("TOPICFS_THREADS={threads} topicfs {words} data t > /dev/null");
+            Vec::from_iter(bash(directory.path(), &script).2.lines().map(str::to_owned))
+        };
+        let all = said("cat");
+        assert_eq!(all.len(), corrupt.len(), "seed {seed}: {all:#?}");
+        assert!(all.iter().zip(&corrupt).all(|(line, place)| line.contains(place)), "seed {seed}: {all:#?}");
+        // Other threads have read ahead, but nobody is warned of records that they didn't ask for.
+        assert_eq!(said("head -n 3"), [""; 0], "seed {seed}");
+        let strict = said("cat -o on_damage=error");
+        assert!(strict.len() == 2 && strict[0] == all[0], "seed {seed}: {strict:#?}");
+    }
+}
+
 #[test]
 #[ignore = "a long load"]
 fn more_threads_hold_no_more_output() {

@@ -9,7 +9,7 @@ use crate::jobs::faults::Faults;
 use crate::jobs::observer::path_of;
 use crate::jobs::splits::Watch;
 use crate::log::LogError;
-use crate::log::gap::Gap;
+use crate::log::gap::{Cause, Gap};
 use crate::query::columns::Types;
 use crate::query::condition::Condition;
 use crate::reader::key_order::KeyOrder;
@@ -73,7 +73,8 @@ impl<'a> Verdict<'a> {
         }
         // A table judges its deletions itself. Before a failure, a gap that has had its warning needs no second message.
         let is_told = |gap: &&Gap| {
-            lane.rows().is_some() && gap.deleted_offsets().is_some() || gap.is_logged && !fatal.is_empty()
+            let has_warning = gap.is_logged || gap.cause() == Cause::Damage;
+            lane.rows().is_some() && gap.deleted_offsets().is_some() || has_warning && !fatal.is_empty()
         };
         self.faults.add_gaps(view, &Vec::from_iter(passed.iter().filter(|gap| !is_told(gap)).cloned()));
         fatal.iter().for_each(|gap| self.faults.add(gap.to_string()));

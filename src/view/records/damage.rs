@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use crate::format::batch::{BadMessages, BatchError};
 use crate::log::batches::scan::{Damage, Fault, Start, Tail};
+use crate::log::gap::{Cause, Gap, Warnings};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
@@ -21,6 +22,7 @@ const MAX_KEPT: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct Problems {
     found: Mutex<KnownProblems>,
+    warnings: Warnings,
     /// The notes on the periods that were read last. They are no damage.
     pub(in crate::view) unsearched: Mutex<VecDeque<Problem>>,
 }
@@ -29,8 +31,6 @@ pub struct Problems {
 #[derive(Debug, Default)]
 struct KnownProblems {
     kept: BTreeMap<(PathBuf, Position), Problem>,
-    /// These were logged already, and will probably be found again.
-    forgotten: BTreeMap<(PathBuf, Position), Problem>,
     left_out: u64,
 }
 
@@ -48,14 +48,7 @@ impl Problems {
 
     /// Removes the problems of `segment` from `position` on, before it is read again.
     pub fn forget_from(&self, segment: &Segment, position: Position) {
-        let KnownProblems { kept, forgotten, .. } = &mut *self.found.lock();
-        kept.retain(|key, problem| {
-            let stays = key.0 != segment.path || key.1 < position;
-            if !stays && forgotten.len() < MAX_KEPT {
-                forgotten.insert(key.clone(), problem.clone());
-            }
-            stays
-        });
+        self.found.lock().kept.retain(|(file, at), _| *file != segment.path || *at < position);
     }
 
     /// Whether no problem was found.
@@ -104,7 +97,7 @@ impl Problems {
         }
     }
 
-    /// Adds a problem without logging it. Returns whether it is new.
+    /// Adds a problem without logging it. Returns false if there are too many.
     pub(in crate::view) fn keep(&self, problem: &Problem) -> bool {
         let mut found = self.found.lock();
         let key = (problem.file.clone(), problem.position);
@@ -112,22 +105,14 @@ impl Problems {
             found.left_out += 1;
             return false;
         }
-        let forgotten = found.forgotten.remove(&key);
-        found.kept.insert(key, problem.clone()).or(forgotten).as_ref() != Some(problem)
+        found.kept.insert(key, problem.clone());
+        true
     }
 
     pub(super) fn note(&self, problem: &Problem) {
         // A broker may have preallocated the zeros. If they stand for records, the lost end is a gap of its own.
         if self.keep(problem) && problem.kind != Kind::ZeroTail {
-            let what = if problem.kind == Kind::TooLarge {
-                "a batch is left out"
-            } else {
-                "corrupt data in the source"
-            };
-            tracing::warn!(
-                file = %problem.file.display(), position = %problem.position, len = problem.len,
-                kind = problem.kind.name(), cause = problem.cause, "{what}"
-            );
+            self.warnings.add_with(Gap::new(Cause::Damage, problem.clone()), warn_of_damage);
         }
     }
 
@@ -154,6 +139,15 @@ impl Problems {
         }
         met
     }
+}
+
+fn warn_of_damage(Gap { problem, .. }: &Gap) {
+    let what =
+        if problem.kind == Kind::TooLarge { "a batch is left out" } else { "corrupt data in the source" };
+    tracing::warn!(
+        file = %problem.file.display(), position = %problem.position, len = problem.len,
+        kind = problem.kind.name(), cause = problem.cause, "{what}"
+    );
 }
 
 pub(super) fn of_records(

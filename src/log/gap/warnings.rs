@@ -1,0 +1,68 @@
+//! Logs each gap once. Threads that read ahead hold their warnings back, so that these come in the order of the output.
+
+use std::cell::RefCell;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::Gap;
+
+/// After so many warnings, a mount forgets them and may repeat one.
+const MAX_REMEMBERED: usize = 10_000;
+
+thread_local! {
+    /// `None` if this thread logs at once.
+    static HELD: RefCell<Option<HeldWarnings>> = const { RefCell::new(None) };
+}
+
+/// The gaps that the log has named.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Warnings(Arc<Mutex<HashSet<String>>>);
+
+/// Warnings that don't count as given yet. If their output is dropped, a later reader of the same offsets gives them.
+#[derive(Default)]
+#[must_use]
+pub(crate) struct HeldWarnings(Vec<Box<dyn FnOnce() + Send>>);
+
+impl Warnings {
+    /// Logs a gap once.
+    pub(crate) fn add(&self, gap: &Gap) {
+        if !gap.is_logged {
+            self.add_with(gap.clone(), |gap| tracing::warn!("{gap}"));
+        }
+    }
+
+    /// Like [`Self::add`], with a message of the caller's.
+    pub(crate) fn add_with(&self, gap: Gap, log: fn(&Gap)) {
+        let given = self.0.clone();
+        let give = move || {
+            let (text, mut given) = (gap.to_string(), given.lock());
+            if given.contains(&text) {
+                return;
+            }
+            if given.len() >= MAX_REMEMBERED {
+                given.clear();
+            }
+            given.insert(text);
+            log(&gap);
+        };
+        HELD.with_borrow_mut(|held| match held {
+            Some(held) => held.0.push(Box::new(give)),
+            None => give(),
+        });
+    }
+}
+
+impl HeldWarnings {
+    /// Runs `work`, and holds back the warnings that it gives on this thread.
+    pub(crate) fn of<T>(work: impl FnOnce() -> T) -> (T, Self) {
+        let outer = HELD.replace(Some(Self::default()));
+        let result = work();
+        (result, HELD.replace(outer).unwrap_or_default())
+    }
+
+    pub(crate) fn give(self) {
+        self.0.into_iter().for_each(|give| give());
+    }
+}
