@@ -43,6 +43,12 @@ pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
     }
     keys.dedup();
     unpacked.tiered.use_keys(Keys::read(&keys)?);
+    if matches!(args.format, ManifestFormat::Sha256sum) && !archives.is_empty() {
+        eprintln!(
+            "topicfs: `sha256sum --check` can't open the files in an archive. To check them later, make this list again, and \
+             compare the two with `cmp`"
+        );
+    }
     let step = Step::begin("reading", Total::Bytes(items.iter().map(|item| item.len).sum()));
     let form = form_of(args.format);
     let mut out = Stdout;

@@ -25,8 +25,10 @@ use super::output::Stdout;
 use crate::config::local_timezone;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
-use crate::opened::options::Options;
+use crate::opened::source::Opened;
+use crate::opened::transaction_labels::TransactionLabels;
 use crate::query::search::line::{Lines, PATH_COLOUR, TIME_COLOUR, push_escaped};
+use crate::units::Offset;
 use crate::units::printable::escape_json;
 use crate::view::formats::json::as_json;
 
@@ -61,17 +63,18 @@ impl Look {
     }
 
     /// Returns the writer for the content of files.
-    pub(super) fn output(self, options: &Options) -> Output<'_> {
-        self.coloured_output(options, Lines { has_colours: has_colours(), only_matching: false })
+    pub(super) fn output(self, opened: Opened<'_>) -> Output<'_> {
+        self.coloured_output(opened, Lines { has_colours: has_colours(), only_matching: false })
     }
 
-    pub(super) fn coloured_output(self, options: &Options, colours: Lines) -> Output<'_> {
+    pub(super) fn coloured_output(self, opened: Opened<'_>, colours: Lines) -> Output<'_> {
         if self == Self::Plain {
             return Box::new(Stdout);
         }
         let local = local_timezone().unwrap_or(TimeZone::UTC);
         Box::new(PrettyOutput {
-            options,
+            opened,
+            transactions: TransactionLabels::default(),
             topic: String::new(),
             zone: local.clone(),
             local,
@@ -85,7 +88,8 @@ pub(super) type Output<'a> = Box<dyn Write + Send + 'a>;
 
 /// Takes `.jsonl`, and prints each complete line as a record.
 struct PrettyOutput<'a> {
-    options: &'a Options,
+    opened: Opened<'a>,
+    transactions: TransactionLabels,
     /// The topic of the last record, and its timezone. That is the local one, unless the user has chosen another.
     topic: String,
     zone: TimeZone,
@@ -135,11 +139,17 @@ impl Write for PrettyOutput<'_> {
             if line.ends_with(b"\n") {
                 let record: Record<'_> = serde_json::from_slice(&self.unfinished)?;
                 if record.topic != self.topic {
-                    self.zone =
-                        self.options.chosen_for(&record.topic).timezone.unwrap_or_else(|| self.local.clone());
+                    self.zone = self
+                        .opened
+                        .options
+                        .chosen_for(&record.topic)
+                        .timezone
+                        .unwrap_or_else(|| self.local.clone());
                     self.topic.clone_from(&record.topic);
                 }
-                self.push_record(&record, &mut out);
+                let warning =
+                    self.transactions.of(self.opened, &record.topic, record.partition, Offset(record.offset));
+                self.push_record(&record, warning, &mut out);
                 self.unfinished.clear();
             }
         }
@@ -152,11 +162,14 @@ impl Write for PrettyOutput<'_> {
 }
 
 impl PrettyOutput<'_> {
-    fn push_record(&self, record: &Record<'_>, out: &mut Vec<u8>) {
+    fn push_record(&self, record: &Record<'_>, transaction: Option<&str>, out: &mut Vec<u8>) {
         let place = format!("{}/{}  offset {}", record.topic, record.partition, record.offset);
         self.colours.paint(PATH_COLOUR, out, |out| push_escaped(place.as_bytes(), out));
         out.extend_from_slice(b"  ");
         self.colours.paint(TIME_COLOUR, out, |out| out.extend(self.time(record.timestamp).bytes()));
+        if let Some(state) = transaction {
+            out.extend(format!("  in an {state} transaction").bytes());
+        }
         if record.key.is_some() || record.key_json.is_some() {
             self.push_label("key", out);
             self.push_part(record.key.as_ref(), record.key_json, out);

@@ -8,6 +8,7 @@
 //! | `topic_gaps` | the gaps that are known before reading, and those of a whole topic |
 //! | `selected` | the records of a file, for a command that reads them as a stream |
 //! | `groups`, `metadata` | consumer groups; the configs of topics |
+//! | `transaction_labels` | whether a printed record belongs to an aborted or open transaction |
 //! | `key_partitions` | the partitions that can't have a key |
 //! | [`due`], `writers`, `sampling` | which records may be deleted; what a writer has to know of a topic |
 //! | [`time_names`], `typed_times`, `escaped_names` | the grammar of times, keys and groups |
@@ -27,6 +28,7 @@ pub(crate) mod selected;
 pub(crate) mod source;
 pub mod time_names;
 pub(crate) mod topic_gaps;
+pub(crate) mod transaction_labels;
 pub(crate) mod typed_times;
 pub(crate) mod views;
 pub(crate) mod writers;

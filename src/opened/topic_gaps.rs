@@ -12,8 +12,10 @@ use crate::log::gap::{Cause, Gap};
 use crate::log::partition::ALL_OFFSETS;
 use crate::opened::metadata;
 use crate::opened::source::Opened;
+use crate::units::printable::counted;
 use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::error::ViewError;
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
 /// The most ranges of absent partitions that a message names.
@@ -107,6 +109,30 @@ pub(crate) fn of_topic(opened: Opened<'_>, tree: &Tree, topic: &str) -> Vec<Gap>
 pub(crate) fn beside_partition(opened: Opened<'_>, tree: &Tree, topic: &str, label: &str) -> Vec<Gap> {
     let has_copies = label.parse().is_ok_and(|number| tree.has_copies(topic, number));
     if has_copies { abandoned(opened, tree, topic) } else { Vec::new() }
+}
+
+/// Names the segment files that a search of these partitions leaves out. A running broker deletes its own within a minute, so
+/// those count only for a user who has asked for deleted records.
+pub(crate) fn of_search<'a>(views: impl Iterator<Item = &'a PartitionView>) -> Option<Gap> {
+    let local = views.filter(|view| !view.partition.read_cost().is_far());
+    let files = local.flat_map(|view| {
+        let paths = view.partition.unread_logs();
+        let is_passing = !paths.is_empty() && !view.scope.from_first_segment && view.partition.is_in_use();
+        paths
+            .into_iter()
+            .filter(move |path| !is_passing || path.extension().is_none_or(|suffix| suffix != "deleted"))
+    });
+    let files = Vec::from_iter(files);
+    let (first, others) = files.split_first()?;
+    let more = if others.is_empty() {
+        String::new()
+    } else {
+        format!(", like {} that `topicfs verify` lists", counted(others.len(), "more file"))
+    };
+    let text = format!(
+        "not searched, since it is no segment of its partition{more}. To search such a file, pass it as SOURCE"
+    );
+    Some(Gap::at(first, Cause::Unexplained, text))
 }
 
 /// Names the stray and deleted partitions of a topic, which may have been created again.

@@ -456,6 +456,8 @@ fn transaction_indexes_and_markers_agree() {
     let second = [data(8, 9), marker(10, false)].concat();
     let told = |indexes: &[(i64, Vec<u8>)]| {
         let told = check_segments(&[(0, first.clone()), (8, second.clone())], |directory| {
+            // Without an offset index, a broker would rebuild a missing transaction index.
+            std::fs::write(directory.file(8, "index"), []).unwrap();
             for (base, bytes) in indexes {
                 std::fs::write(directory.file(*base, "txnindex"), bytes).unwrap();
             }

@@ -14,7 +14,7 @@ use crate::fs::mounted::Fs;
 use crate::jobs::bookmark::{Bookmark, Step};
 use crate::log::LogError;
 use crate::log::gap::Gap;
-use crate::opened::key_partitions;
+use crate::opened::{key_partitions, topic_gaps};
 use crate::query::search::findings::{Findings, Output, Search};
 use crate::reader::bounds::Bounds;
 use crate::reader::names::Names;
@@ -81,7 +81,7 @@ impl<'a> Session<'a> {
         let printer = Printer::new(request.args, &request.search);
         let print = &request.args.print;
         let bounds = request.bounds.clone().with_groups(fs.opened())?;
-        let out = Look::of(print).coloured_output(&fs.options, request::lines(request.args));
+        let out = Look::of(print).coloured_output(fs.opened(), request::lines(request.args));
         let bookmark = print.open_bookmark(fs, &request.search.query.condition, request.purpose())?;
         Ok(Self {
             fs,
@@ -144,6 +144,8 @@ impl<'a> Session<'a> {
         let is_later = self.printer.lanes() > 0;
         let selected = self.names.take_new(self.fs.opened());
         let views = self.fs.opened().views_of_all(selected.iter().map(|one| &*one.partition))?;
+        topic_gaps::of_search(views.iter().map(|view| &**view))
+            .inspect(|gap| self.report.lock().add_gap(None, gap));
         // A bookmark needs all its partitions.
         let key = self.request.search.query.condition.key().filter(|_| !is_later && self.bookmark.is_none());
         let ruled_out =

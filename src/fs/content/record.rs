@@ -11,6 +11,7 @@ use crate::fs::attributes::xattrs::Xattrs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::PartitionKey;
 use crate::log::LogError;
+use crate::log::transactions::Labels;
 use crate::storage::files::memory;
 use crate::view::dump;
 use crate::view::dump::entry::Tools;
@@ -40,7 +41,8 @@ impl RecordContent {
             RecordForm::Value => memory::copy(record.value.unwrap_or_default()),
             RecordForm::Key => memory::copy(record.key.unwrap_or_default()),
             RecordForm::Json => {
-                Ok(record_json::render(view.renderer.of_format(key.shown(Format::Jsonl)).0, record, place))
+                let renderer = view.renderer.of_format(key.shown(Format::Jsonl)).0;
+                Ok(record_json::render_labelled(renderer, record, place, label_of(view, record, place)))
             }
             RecordForm::Rendered(Format::Log) => memory::copy(place.batch.bytes),
             RecordForm::Rendered(Format::Dump) => dump_of(place),
@@ -53,6 +55,15 @@ impl RecordContent {
         let (mtime, xattrs) = (record_time(record.timestamp), Xattrs::of(record, place));
         Ok(Self { bytes: Arc::new(bytes), mtime, xattrs })
     }
+}
+
+/// The bytes of a file must not change, and a running broker may still end a transaction. So its records get no label.
+fn label_of(view: &PartitionView, record: &Record<'_>, place: &RecordPlace<'_>) -> Option<&'static str> {
+    if !place.batch.header.is_transactional || view.partition.has_running_broker() {
+        return None;
+    }
+    // A later segment that can't be read must not hide this record.
+    Labels::find(&view.partition, record.offset, 0).ok()?.of(record.offset)
 }
 
 /// Returns the text of the batch that holds a record.

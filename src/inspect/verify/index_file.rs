@@ -128,7 +128,16 @@ pub(super) fn wrong_txn(path: &Path, len: u64, wrong: WrongTxn) -> Problem {
         Some(number) => (number as u64 * entry_len, entry_len, format!("entry {number}: {}", wrong.cause)),
         None => (len, 0, wrong.cause),
     };
-    Problem::of_file(path, Kind::TxnIndex, cause).at(Position(position), len).about(wrong.offset)
+    // A broker rebuilds all indexes of a segment that has no offset index.
+    let is_rebuilt = !files::exists(path) && !files::exists(&path.with_extension("index"));
+    let (kind, cause) = match is_rebuilt {
+        true => (
+            Kind::Missing,
+            "there is no such file; a broker rebuilds it together with the offset index".to_owned(),
+        ),
+        false => (Kind::TxnIndex, cause),
+    };
+    Problem::of_file(path, kind, cause).at(Position(position), len).about(wrong.offset)
 }
 
 /// Whether the segment needs no index files. A backup has none, a cluster sends none, and a tiered store keeps all in one file,

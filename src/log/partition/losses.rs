@@ -11,7 +11,7 @@
 
 use std::cell::LazyCell;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -311,6 +311,18 @@ impl Partition {
             self.checkpoints().filter(|checkpoints| checkpoints.lie_beside(names::UNFINISHED))?;
         let text = "topicfs salvage has not finished here, so records may be missing";
         Some(Gap::at(checkpoints.directory.as_ref()?, Cause::Lost, text))
+    }
+
+    /// Returns the files with batches in the partition's directory that are none of its segments.
+    pub(crate) fn unread_logs(&self) -> Vec<PathBuf> {
+        let mut paths = self.witnesses().unread_logs.clone();
+        let segments = self.segments().unwrap_or_default();
+        paths.retain(|path| {
+            segments.iter().all(|segment| segment.path != *path)
+                && files::stat(path).is_ok_and(|stat| stat.len() > 0)
+        });
+        paths.sort_unstable();
+        paths
     }
 
     /// Returns the highest partition of the topic that the data directory's checkpoint lists.

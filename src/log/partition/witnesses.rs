@@ -1,7 +1,7 @@
 //! Evidence about the records that a partition has had, from the names of its files.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::format::names::{FileState, FileType, PackedSegment, TieredFile, TieredType};
 use crate::storage::files;
@@ -16,6 +16,8 @@ pub(super) struct Witnesses {
     pub(super) last_snapshot: Option<Offset>,
     /// The highest base offset of the files that are being deleted or swapped.
     pub(super) last_leftover: Option<Offset>,
+    /// The `.log.deleted` files, and logs under names that Kafka doesn't give. No reader of the partition gets their records.
+    pub(super) unread_logs: Vec<PathBuf>,
 }
 
 impl Witnesses {
@@ -31,10 +33,17 @@ impl Witnesses {
                         explained.insert(base);
                     }
                     Some(TieredFile { base, .. }) => found.lone_indexes.extend([base]),
-                    None => explained.extend(PackedSegment::parse(files::name_of(&path)).map(|log| log.base)),
+                    None => match PackedSegment::parse(files::name_of(&path)) {
+                        Some(log) => explained.extend([log.base]),
+                        None if files::name_of(&path).contains(".log") => found.unread_logs.push(path),
+                        None => {}
+                    },
                 }
                 continue;
             };
+            if (name.state, name.file_type) == (FileState::Deleted, FileType::Log) {
+                found.unread_logs.push(entry.path());
+            }
             match (name.state, name.file_type) {
                 (FileState::Live, FileType::Snapshot) => {
                     found.last_snapshot = found.last_snapshot.max(Some(name.base));

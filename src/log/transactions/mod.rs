@@ -9,6 +9,7 @@
 //! | [`nearby`] | the transactions of single segments, for sources that know the last stable offset |
 //! | `indexed` | the transactions of a log in a bucket by its indexes, for splits |
 //! | `unlisted` | follows the transactions that the indexes don't list to their markers |
+//! | `labels` | the records of aborted and open transactions near one offset, for people who look at them |
 //! | `carried` | transactions that began before the log's first segment |
 //!
 //! The log decides. A transaction index stands in only where the log is corrupt. A live cluster reports the last stable offset, so
@@ -20,6 +21,7 @@
 mod carried;
 pub mod events;
 mod indexed;
+mod labels;
 pub mod nearby;
 pub mod outcomes;
 mod scanned;
@@ -32,6 +34,7 @@ use parking_lot::Mutex;
 
 pub use carried::open_at_end;
 pub(crate) use indexed::{indexed, open_before_each};
+pub(crate) use labels::Labels;
 pub use outcomes::{Aborted, OpenTxn, TransactionOutcomes};
 pub(crate) use unlisted::{Finding, Unlisted};
 

@@ -134,6 +134,8 @@ struct Document<'a> {
     value_size: Option<usize>,
     value_position: Option<u64>,
     sequence: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction: Option<&'static str>,
     batch: BatchMember,
 }
 
@@ -162,6 +164,16 @@ struct BatchMember {
 
 /// Renders `record`, which belongs to the batch at `place`.
 pub fn render(renderer: &Renderer, record: &Record<'_>, place: &RecordPlace<'_>) -> Vec<u8> {
+    render_labelled(renderer, record, place, None)
+}
+
+/// Like [`render`], and says if the record's transaction is aborted or open.
+pub(crate) fn render_labelled(
+    renderer: &Renderer,
+    record: &Record<'_>,
+    place: &RecordPlace<'_>,
+    transaction: Option<&'static str>,
+) -> Vec<u8> {
     let header = &place.batch.header;
     let [key, value] = Part::BOTH.map(|part| Payload::new(renderer, record, part));
     let document = Document {
@@ -186,6 +198,7 @@ pub fn render(renderer: &Renderer, record: &Record<'_>, place: &RecordPlace<'_>)
         value_size: record.value.map(<[u8]>::len),
         value_position: record.value.and_then(|value| position_of(value, place)),
         sequence: sequence(header, record),
+        transaction,
         batch: batch(header, place),
     };
     let mut out = serde_json::to_vec_pretty(&document).unwrap_or_default();
