@@ -125,3 +125,12 @@ impl fmt::Display for Gap {
         }
     }
 }
+
+impl Warnings {
+    /// Logs a gap once.
+    pub(crate) fn add(&self, gap: &Gap) {
+        if !gap.is_logged {
+            self.once(gap.to_string(), |text| tracing::warn!("{text}"));
+        }
+    }
+}

@@ -49,11 +49,19 @@ impl PieceSize {
 }
 
 /// Returns where the second piece of `wanted` begins; `None` if one piece is enough. The first one gets about `bytes`, and at
-/// most one segment.
-pub(super) fn next_cut(segments: &[Arc<Segment>], wanted: &Range<Offset>, bytes: u64) -> Option<PieceStart> {
+/// most one segment. `first_place` is that of the first piece, if an earlier cut has found it.
+pub(super) fn next_cut(
+    segments: &[Arc<Segment>],
+    wanted: &Range<Offset>,
+    first_place: Option<&(Arc<Segment>, Start)>,
+    bytes: u64,
+) -> Option<PieceStart> {
     let holder = segments.partition_point(|segment| segment.next_segment_offset() <= wanted.start);
     let (segment, later) = segments[holder..].split_first()?;
-    let cut = if let Some(start) = cut_within(segment, wanted, bytes) {
+    let from = first_place
+        .filter(|(holder, _)| holder.uid == segment.uid)
+        .map_or(Position(0), |(_, start)| start.position);
+    let cut = if let Some(start) = cut_within(segment, wanted, from, bytes) {
         PieceStart { offset: start.expected, place: Some((segment.clone(), start)) }
     } else {
         let offset = later.iter().map(|segment| segment.min_offset()).find(|first| *first > wanted.start)?;
@@ -63,7 +71,7 @@ pub(super) fn next_cut(segments: &[Arc<Segment>], wanted: &Range<Offset>, bytes:
 }
 
 /// After an error there is no cut. The piece's turn meets the same error, and reports it.
-fn cut_within(segment: &Segment, wanted: &Range<Offset>, bytes: u64) -> Option<Start> {
+fn cut_within(segment: &Segment, wanted: &Range<Offset>, from: Position, bytes: u64) -> Option<Start> {
     // In a bucket, the index would cost a round trip, even if the segment is cached.
     if !segment.is_local() || segment.is_read_by_range() {
         return None;
@@ -75,6 +83,10 @@ fn cut_within(segment: &Segment, wanted: &Range<Offset>, bytes: u64) -> Option<S
     let mut step = (end.0.saturating_sub(segment.min_offset().0) / (len / bytes).cast_signed()).max(1);
     // Behind a large batch, or without entries in the index, the next place that can be found is further away.
     while first.plus(step).plus(step / 2) < last {
+        // A backup has no indexes.
+        if segment.is_on_disk() && !segment.has_listed_index() {
+            return segment.start_by_lengths(from, first, bytes);
+        }
         let start = segment.start_near(first.plus(step)).ok()?;
         if start.position > Position(0) && start.expected > first {
             return Some(start);

@@ -187,11 +187,14 @@ impl Piece {
             (true, Some(run)) => (run.stored_len().unwrap_or(0) / threads as u64).max(SHARED_ANSWER_BYTES),
             _ => MAX_PIECE_BYTES,
         };
-        let mut rest = Some(self);
+        let (mut rest, mut first_place) = (Some(self), None);
         std::iter::from_fn(move || {
             let mut piece = rest.take()?;
             let (wanted, bytes) = (piece.next_wanted().start..piece.cursor.end, size.bytes().min(most_bytes));
-            if let Some(PieceStart { offset, place }) = next_cut(&segments, &wanted, bytes) {
+            if let Some(PieceStart { offset, place }) =
+                next_cut(&segments, &wanted, first_place.as_ref(), bytes)
+            {
+                first_place.clone_from(&place);
                 let overtaking = piece.overtaking.take();
                 let next =
                     rest.insert(Self { start: piece.start, overtaking, ..piece.window(offset..wanted.end) });

@@ -19,6 +19,8 @@ const MAX_THREADS: usize = 8;
 const ROUND_BYTES: u64 = 96 << 20;
 /// The guess for a partition's turn, and the least that it counts as.
 const MIN_TURN_BYTES: u64 = 64 << 10;
+/// Partitions with more offsets on average are long, see [`begin_sweep`].
+const SWEEP_OFFSETS: u64 = 2048;
 
 /// Takes the turns of all partitions. Those of one partition come in the order of its log.
 pub(crate) trait Receiver<T>: Send {
@@ -106,6 +108,27 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
     // Only a mount has caches to clear of the segments that were released.
     opened.source.take_gone();
     ended.err().flatten().map_or(Ok(()), Err)
+}
+
+/// Prepares long, whole partitions of a cluster's topic to be read one at a time. Returns false if the pieces are anything else.
+///
+/// If they shared rounds, all but the first would lack room for their output, and stop fetching. A source that gets no announcements
+/// recognises the sweep, and fetches the next partitions ahead.
+pub(crate) fn begin_sweep(pieces: &mut [Piece]) -> bool {
+    let [first, _, ..] = &*pieces else { return false };
+    let is_whole = |piece: &Piece| {
+        piece.is_fetched()
+            && piece.snapshot.partition.name.topic == first.snapshot.partition.name.topic
+            && piece.snapshot.start().is_ok_and(|start| start == piece.offsets().start)
+    };
+    let offsets = pieces.iter().map(Piece::count_wanted).fold(0, u64::saturating_add);
+    let is_sweep = offsets / pieces.len() as u64 > SWEEP_OFFSETS && pieces.iter().all(is_whole);
+    if is_sweep {
+        for piece in pieces {
+            piece.turn_bytes = Some(0);
+        }
+    }
+    is_sweep
 }
 
 pub(crate) fn crew(opened: Opened<'_>, partitions: usize) -> Crew {

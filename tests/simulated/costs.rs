@@ -245,6 +245,19 @@ fn types_and_splits_of_a_thousand_partitions_share_their_requests() {
     assert_eq!(run("cat --format arrow --decoded", "cksum"), as_text);
 }
 
+/// These partitions are too long for waves, so the source fetches each one while the one before it is printed.
+#[test]
+#[ignore = "a long load"]
+fn long_partitions_of_a_pattern_are_downloaded_once() {
+    let (cluster, directory) = (SimulatedCluster::start(12, 0), tempfile::tempdir().unwrap());
+    for (partition, batch) in (0..12).flat_map(|partition| (0..60).map(move |batch| (partition, batch))) {
+        let records = (0..50).map(|number| record(partition, batch * 50 + number, 700)).collect();
+        cluster.with(|state| state.logs[partition].append(records));
+    }
+    let script = format!("topicfs cat -o cache_dir=$PWD/cache {} 't/*/log'", cluster.spec());
+    check_download(&cluster, directory.path(), &script, 12 * 3000);
+}
+
 /// Each partition is larger than its first fetch would be if all were read side by side. Together they take several waves.
 #[test]
 #[ignore = "reads hundreds of partitions"]

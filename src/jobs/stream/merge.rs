@@ -9,7 +9,7 @@ use std::io;
 use std::ops::Range;
 
 use super::lanes::Section;
-use super::rendering::{BEFORE_ALL, Hit, TurnOutput, max_turn_bytes, turn_bytes};
+use super::rendering::{BEFORE_ALL, Hit, SMALL_TURN_BYTES, TurnOutput, max_turn_bytes, turn_bytes};
 use crate::jobs::bookmark::Step;
 use crate::threads::sys::prefetch;
 use crate::units::Timestamp;
@@ -124,7 +124,11 @@ impl<'a> Merge<'a> {
     /// Whether one of so many lanes may have another turn. A single long turn is no obstacle, or large batches would leave
     /// only one lane to read at a time.
     pub(super) fn has_room(&self, lane: usize, lanes: usize) -> bool {
-        let LaneQueue { turns, bytes, .. } = &self.queues[lane];
+        let LaneQueue { turns, bytes, written, .. } = &self.queues[lane];
+        if turn_bytes(lanes) <= SMALL_TURN_BYTES && *bytes > turn_bytes(lanes) / 2 {
+            // The second half of the turn keeps the merge going until the next one has come.
+            return turns.len() == 1 && 2 * written >= turns[0].0.hits.len();
+        }
         *bytes <= if turns.len() == 1 { max_turn_bytes(lanes) } else { turn_bytes(lanes) }
     }
 

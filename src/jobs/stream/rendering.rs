@@ -25,7 +25,9 @@ const MIN_TURN_BYTES: usize = 8 << 10;
 const MAX_TURN_BYTES: usize = 2 << 20;
 /// Between two batches a turn ends sooner, since nothing has to be unpacked again.
 const USUAL_ROUND_BYTES: usize = 6 << 20;
-const MIN_USUAL_TURN_BYTES: usize = 32 << 10;
+const MIN_USUAL_TURN_BYTES: usize = 16 << 10;
+/// Turns get this small with about 200 partitions. A single batch often exceeds that, so the number of waiting turns decides the memory.
+pub(super) const SMALL_TURN_BYTES: usize = 32 << 10;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
 pub(super) struct RenderWork<'a> {
@@ -84,9 +86,9 @@ impl TurnOutput {
         self.text.len() + self.hits.len() * size_of::<Hit>()
     }
 
-    /// Frees the unused memory of a short output, since many of them may wait. A long one keeps its buffer for a later turn.
+    /// Frees the unused memory of a short output or a small turn, since many of them may wait. A long one keeps its buffer for a later turn.
     pub(super) fn shrink_if_short(&mut self) {
-        if self.text.len() < self.turn_bytes / 4 {
+        if self.text.len() < self.turn_bytes / 4 || self.turn_bytes <= SMALL_TURN_BYTES {
             self.text.shrink_to_fit();
         }
     }

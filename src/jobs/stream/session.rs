@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use super::lanes::{Lane, Lanes};
 use super::last::{self, Reach};
 use super::merge::{Merge, OutputFile, Sink};
-use super::rendering::{RenderWork, Shape, TurnOutput};
+use super::rendering::{RenderWork, SMALL_TURN_BYTES, Shape, TurnOutput, turn_bytes};
 use super::request::{Request, Start};
 use super::tables::Tables;
 use super::verdict::Verdict;
@@ -28,7 +28,7 @@ use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::Order;
 use crate::threads::progress::{self, Total};
 use crate::units::{Offset, TopicPartition};
-use crate::view::find::passing::Passing;
+use crate::view::find::passing::{Filter, Passing};
 use crate::view::find::table;
 
 /// Partitions that are printed one after the other are read in waves of about this many offsets, which share their round trips.
@@ -277,6 +277,11 @@ impl StreamSession<'_> {
             // An archive that is cut off still has its first records.
             self.verdict.faults.add_gaps(view, tree.archive_gaps());
         }
+        if !self.request.condition.takes_all() {
+            let lanes = self.work.lanes.read();
+            let unsearched = topic_gaps::of_search(lanes.iter().map(|lane| &*lane.records.view));
+            unsearched.inspect(|gap| self.opened.views.shared.warnings.add(gap));
+        }
         if let Some(gap) = self.bookmark.as_mut().and_then(Bookmark::take_vanished) {
             self.verdict.faults.add(gap.to_string());
         }
@@ -343,8 +348,14 @@ impl StreamSession<'_> {
         }
     }
 
-    fn waves_of(&self, pieces: Vec<Piece>) -> Vec<Vec<Piece>> {
+    fn waves_of(&self, mut pieces: Vec<Piece>) -> Vec<Vec<Piece>> {
         let lanes = self.work.lanes.read();
+        let reads_all = self.request.limit == u64::MAX
+            && self.request.condition.takes_all()
+            && lanes.iter().all(|lane| lane.records.filter == Filter::Everything);
+        if reads_all && self.work.order == Order::Consecutive && rounds::begin_sweep(&mut pieces) {
+            return pieces.into_iter().map(|piece| vec![piece]).collect();
+        }
         let mut waves: Vec<Vec<Piece>> = Vec::new();
         let mut offsets = 0_u64;
         for piece in pieces {
@@ -373,11 +384,14 @@ impl StreamSession<'_> {
         let mut endless = Vec::new();
         while !pieces.is_empty() && !self.is_done() {
             pieces.retain(|piece| self.wants(piece.lane));
-            let mut due =
-                Vec::from_iter(pieces.extract_if(.., |piece| self.merge.has_room(piece.lane, lanes)));
-            if due.is_empty() {
+            let with_room = pieces.iter().filter(|piece| self.merge.has_room(piece.lane, lanes)).count();
+            // Each round starts threads and asks all partitions. With small turns, a round for only a few would cost more than they do.
+            let too_few = if turn_bytes(lanes) <= SMALL_TURN_BYTES { pieces.len() / 4 } else { 0 };
+            if with_room <= too_few {
                 self.write_due()?;
             }
+            let mut due =
+                Vec::from_iter(pieces.extract_if(.., |piece| self.merge.has_room(piece.lane, lanes)));
             rounds::round(self.opened, &work, &mut due, self)?;
             for piece in due {
                 match piece.progress {

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::Gap;
-
 /// After so many warnings, a mount forgets them and may repeat one.
 const MAX_REMEMBERED: usize = 10_000;
 
@@ -26,26 +24,19 @@ pub(crate) struct Warnings(Arc<Mutex<HashSet<String>>>);
 pub(crate) struct HeldWarnings(Vec<Box<dyn FnOnce() + Send>>);
 
 impl Warnings {
-    /// Logs a gap once.
-    pub(crate) fn add(&self, gap: &Gap) {
-        if !gap.is_logged {
-            self.add_with(gap.clone(), |gap| tracing::warn!("{gap}"));
-        }
-    }
-
-    /// Like [`Self::add`], with a message of the caller's.
-    pub(crate) fn add_with(&self, gap: Gap, log: fn(&Gap)) {
+    /// Calls `log` with the text of a gap, unless an earlier call had the same text.
+    pub(crate) fn once(&self, text: String, log: impl FnOnce(&str) + Send + 'static) {
         let given = self.0.clone();
         let give = move || {
-            let (text, mut given) = (gap.to_string(), given.lock());
+            let mut given = given.lock();
             if given.contains(&text) {
                 return;
             }
             if given.len() >= MAX_REMEMBERED {
                 given.clear();
             }
+            log(&text);
             given.insert(text);
-            log(&gap);
         };
         HELD.with_borrow_mut(|held| match held {
             Some(held) => held.0.push(Box::new(give)),

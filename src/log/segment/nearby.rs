@@ -5,7 +5,7 @@
 
 use zerocopy::FromBytes;
 
-use crate::format::batch::Decoder;
+use crate::format::batch::{Decoder, PREFIX_LEN, Prefix};
 use crate::format::index::{OFFSET_ENTRY_LEN, StoredOffsetEntry};
 use crate::format::names::{FileType, TieredType};
 use crate::log::LogError;
@@ -41,6 +41,36 @@ impl Segment {
     /// If the segment can't be opened or read, see [`Self::open`].
     pub fn start_near(&self, target: Offset) -> Result<Start, LogError> {
         Ok(self.scan_near(target)?.at())
+    }
+
+    /// Returns a place about `distance` bytes behind the batch with `offset`, in a segment without an index. It follows the lengths of
+    /// the batches from `from` on, and checks the last two as it would an index's entries. `None` if the segment ends before, or at a fault.
+    pub(crate) fn start_by_lengths(&self, from: Position, offset: Offset, distance: u64) -> Option<Start> {
+        /// A backup opens its file for each read, so one read gets the prefixes of many batches, unless these are longer.
+        const WINDOW_BYTES: usize = 128 << 10;
+        let (file, _) = self.open().ok()?;
+        let (mut window, mut window_at, mut last_len) = (Vec::new(), 0, usize::MAX);
+        let (mut position, mut left, mut before) = (from.0, distance, None::<IndexHint>);
+        loop {
+            if position + PREFIX_LEN as u64 > window_at + window.len() as u64 {
+                window.resize(if last_len < WINDOW_BYTES { WINDOW_BYTES } else { PREFIX_LEN }, 0);
+                let read = files::read_full(&file, &mut window, position).ok()?;
+                window.truncate(read);
+                window_at = position;
+            }
+            let prefix = Prefix::read(window.get((position - window_at) as usize..)?)?;
+            let above = before.map_or(-1, |before| before.offset);
+            let relative = prefix.offset.0.checked_sub(self.base.0).filter(|relative| *relative > above)?;
+            let hint = IndexHint { position: Position(position), offset: relative, above };
+            if left == 0 {
+                let (scanner, timestamp) =
+                    self.scan_behind(Some((before?, hint)), |next| next > offset).ok()?;
+                return timestamp.map(|_| scanner.at());
+            }
+            last_len = prefix.entry_len()?;
+            left = left.saturating_sub(if prefix.offset >= offset { last_len as u64 } else { 0 });
+            (position, before) = (position + last_len as u64, Some(hint));
+        }
     }
 
     /// Whether the listing shows an offset index. This reads nothing.

@@ -112,7 +112,8 @@ impl Problems {
     pub(super) fn note(&self, problem: &Problem) {
         // A broker may have preallocated the zeros. If they stand for records, the lost end is a gap of its own.
         if self.keep(problem) && problem.kind != Kind::ZeroTail {
-            self.warnings.add_with(Gap::new(Cause::Damage, problem.clone()), warn_of_damage);
+            let gap = Gap::new(Cause::Damage, problem.clone());
+            self.warnings.once(gap.to_string(), move |_| warn_of_damage(&gap.problem));
         }
     }
 
@@ -141,7 +142,7 @@ impl Problems {
     }
 }
 
-fn warn_of_damage(Gap { problem, .. }: &Gap) {
+fn warn_of_damage(problem: &Problem) {
     let what =
         if problem.kind == Kind::TooLarge { "a batch is left out" } else { "corrupt data in the source" };
     tracing::warn!(
