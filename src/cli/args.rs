@@ -161,7 +161,7 @@ pub struct MountArgs {
 
 /// `topicfs recover`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes", "max_decoded_bytes"], RECOVER_EXAMPLES))]
+#[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes", "max_decoded_bytes"], RECOVER_EXAMPLES), arg = repaired_topics())]
 pub struct RecoverArgs {
     /// The data directories to change.
     #[arg(help = STOPPED_SOURCE)]
@@ -178,6 +178,12 @@ pub struct RecoverArgs {
     /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
     #[command(flatten)]
     pub options: OptionArgs,
+}
+
+/// Programs can build [`RecoverArgs`], so it can't gain a field for this flag.
+fn repaired_topics() -> Arg {
+    let help = "Replace the corrupt segments of this topic, partition or pattern by their valid batches; may be repeated";
+    Arg::new("repair").long("repair").value_name("TOPIC[/N]").action(ArgAction::Append).help(help)
 }
 
 /// `topicfs umount`

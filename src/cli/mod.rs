@@ -17,7 +17,7 @@
 //! | [`groups`] | shows how far consumer groups are, and moves their offsets |
 //! | [`manifest`] | describes each file of a source |
 //! | [`salvage`] | copies undamaged data to clean data directories |
-//! | [`append`], [`recover`] | append lines to a topic; repair logs after an unclean shutdown |
+//! | [`append`], [`recover`], `repair` | append lines to a topic; repair logs after an unclean shutdown; repair corrupt segments |
 //! | `copy`, `backup`, `restore` | start the jobs of these names, and print their results |
 //! | `source_losses`, `earlier_runs` | describe what the source of a backup has lost; lead a restore to the run that has it |
 //! | `job` | warnings, progress and signals while a job runs |
@@ -97,6 +97,7 @@ pub mod progress;
 mod readers;
 pub mod recover;
 pub mod reindex;
+mod repair;
 mod report;
 mod restore;
 mod restore_steps;
@@ -138,7 +139,7 @@ pub fn main() -> ExitCode {
     let of_helper = helper_words(&words);
     let result = match &of_helper {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
-        None => parse(&words).map(|(topicfs, verified_topics)| dispatch(&topicfs, &verified_topics)),
+        None => parse(&words).map(|(topicfs, flagged_topics)| dispatch(&topicfs, &flagged_topics)),
     };
     let typed = || {
         // mount(8) names no command.
@@ -161,7 +162,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Also returns the values of `verify --topic`, for which the released arguments have no field.
+/// Also returns the values of `verify --topic` or `recover --repair`, for which the released arguments have no field.
 fn parse(words: &[OsString]) -> Result<(TopicFs, Vec<String>), clap::Error> {
     if let Some(topicfs) = args::shortcut::parse(words) {
         return Ok((topicfs, Vec::new()));
@@ -169,11 +170,15 @@ fn parse(words: &[OsString]) -> Result<(TopicFs, Vec<String>), clap::Error> {
     // Only the help needs the list of commands, and clap returns the help as an error.
     let with_overview = |_| args::overview::by_job(TopicFs::command()).try_get_matches_from(words);
     let matches = TopicFs::command().try_get_matches_from(words).or_else(with_overview)?;
-    let topics = matches.subcommand_matches("verify").and_then(|verify| verify.get_many::<String>("topic"));
+    let topics = match matches.subcommand() {
+        Some(("verify", flags)) => flags.get_many::<String>("topic"),
+        Some(("recover", flags)) => flags.get_many::<String>("repair"),
+        _ => None,
+    };
     Ok((TopicFs::from_arg_matches(&matches)?, topics.into_iter().flatten().cloned().collect()))
 }
 
-fn dispatch(topicfs: &TopicFs, verified_topics: &[String]) -> anyhow::Result<ExitCode> {
+fn dispatch(topicfs: &TopicFs, flagged_topics: &[String]) -> anyhow::Result<ExitCode> {
     let level = topicfs.log_level;
     let _display = audience(&topicfs.command).map(progress::Display::start);
     match &topicfs.command {
@@ -200,13 +205,16 @@ fn dispatch(topicfs: &TopicFs, verified_topics: &[String]) -> anyhow::Result<Exi
         Command::Backup(args) if args.prune => prepare_changes(level).and_then(|()| backup::prune(args)),
         Command::Backup(args) => prepare_changes(level).and_then(|()| backup::run(args)),
         Command::Restore(args) => prepare_changes(level).and_then(|()| restore::run(args)),
+        Command::Recover(args) if !flagged_topics.is_empty() => {
+            prepare_changes(level).and_then(|()| repair::run(args, flagged_topics))
+        }
         Command::Recover(args) => prepare_changes(level).and_then(|()| recover::run(args)),
         Command::Clean(args) => prepare_changes(level).and_then(|()| clean::run(args)),
         Command::Reindex(args) => prepare_changes(level).and_then(|()| reindex::run(args)),
         Command::Diff(args) => prepare_reading(level).and_then(|()| diff::run(args)),
         Command::Truncate(args) => prepare_changes(level).and_then(|()| truncate::run(args)),
         Command::Dump(args) => prepare_reading(level).and_then(|()| dump::run(args)),
-        Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run_for(args, verified_topics)),
+        Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run_for(args, flagged_topics)),
         Command::Cache(args) => prepare_reading(level).and_then(|()| cache::run(args)),
         Command::Config(args) => prepare_reading(level).and_then(|()| config::run(args)),
         Command::Completions(args) => documents::completions(args),

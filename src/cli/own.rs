@@ -207,7 +207,7 @@ impl Obstacles {
             bail!(
                 "{directory}: had an unclean shutdown, and log recovery would truncate more than an incomplete last batch: {}. \
                  `topicfs recover --dry-run {source}` shows the plan; `topicfs recover --quarantine DIR {source}` carries it out, and \
-                 keeps the truncated bytes",
+                 keeps the truncated bytes. With --repair TOPIC/N, the valid batches stay in the log",
                 self.cuts.join("; "),
             );
         }

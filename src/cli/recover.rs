@@ -104,8 +104,8 @@ impl Totals {
         );
         if self.needing_quarantine > 0 {
             eprintln!(
-                "topicfs: {} can't be recovered without a directory for the bytes that are cut off. Next: topicfs \
-                 recover --quarantine DIR {source}",
+                "topicfs: {} can't be recovered without a directory for the bytes that are cut off. Add --repair \
+                 TOPIC/N to keep the valid batches in the log. Next: topicfs recover --quarantine DIR {source}",
                 counted(self.needing_quarantine, "partition")
             );
         } else if self.skipped > 0 {
@@ -115,7 +115,7 @@ impl Totals {
             );
         } else {
             eprintln!(
-                "topicfs: if those are corrupt, they need `topicfs salvage`. To check all files: topicfs verify {source}"
+                "topicfs: if those are corrupt, they need --repair or `topicfs salvage`. To check all files: topicfs verify {source}"
             );
         }
     }

@@ -97,7 +97,7 @@ fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Resu
 fn dry_run(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyhow::Result<()> {
     let directories = own::check_lock(&args.source)?;
     let (configs, limits) = (Configs::new(&args.source, config), config.options.of_source().limits);
-    let all = selected_partitions(directories.iter().map(PathBuf::as_path), args)?;
+    let all = selected_partitions(directories.iter().map(PathBuf::as_path), &args.source, &args.partitions)?;
     for (directory, partitions) in directories.iter().zip(all) {
         let written = Checkpoints::read(directory);
         for (name, path) in partitions {
@@ -111,7 +111,7 @@ fn dry_run(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyhow
 fn in_place(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyhow::Result<()> {
     let owned = own::lock(&args.source, config)?;
     let configs = Configs::new(&args.source, config);
-    let all = selected_partitions(owned.iter().map(OwnedDirectory::path), args)?;
+    let all = selected_partitions(owned.iter().map(OwnedDirectory::path), &args.source, &args.partitions)?;
     let step = Step::begin("indexing", Total::Bytes(bytes_of(all.iter().flatten().map(|(_, path)| &**path))));
     for (directory, partitions) in owned.iter().zip(all) {
         for (name, path) in partitions {
@@ -124,27 +124,27 @@ fn in_place(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyho
 }
 
 /// For each data directory, the partitions that the arguments select. Fails if an argument selects none.
-fn selected_partitions<'a>(
+pub(super) fn selected_partitions<'a>(
     directories: impl Iterator<Item = &'a Path>,
-    args: &ReindexArgs,
+    source: &str,
+    names: &[String],
 ) -> anyhow::Result<Vec<Vec<(TopicPartition, PathBuf)>>> {
-    let selection = Named::new(&args.partitions)?;
+    let selection = Named::new(names)?;
     let mut all = directories.map(written_down::partitions).collect::<Result<Vec<_>, _>>()?;
     for partitions in &mut all {
         partitions.retain(|(name, _)| selection.has(name));
     }
-    selection
-        .check(all.iter().flatten().map(|(name, _)| name), |name| named::rescue_advice(&args.source, name))?;
+    selection.check(all.iter().flatten().map(|(name, _)| name), |name| named::rescue_advice(source, name))?;
     Ok(all)
 }
 
-fn sizes(configs: &Configs<'_>, name: &TopicPartition) -> Sizes {
+pub(super) fn sizes(configs: &Configs<'_>, name: &TopicPartition) -> Sizes {
     let config = configs.of(name).log_config();
     Sizes { interval_bytes: config.index_interval_bytes, index_bytes: config.segment_index_bytes }
 }
 
 /// The total size of the logs in some partition directories.
-fn bytes_of<'a>(directories: impl Iterator<Item = &'a Path>) -> u64 {
+pub(super) fn bytes_of<'a>(directories: impl Iterator<Item = &'a Path>) -> u64 {
     let entries = directories.filter_map(|path| files::read_dir(path).ok()).flatten().flatten();
     let logs = entries.filter(|entry| entry.path().extension().is_some_and(|of| of == "log"));
     logs.filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum()

@@ -45,6 +45,13 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     }
     let plan = plan::plan(&source, &args.partitions, &args.out)?;
     plan::check_destination(&source, &args.out)?;
+    if let Some(job) = plan.jobs.iter().find(|job| job.partition.is_in_use()) {
+        eprintln!(
+            "topicfs: a broker or a mount is running on {}, so the copy lacks the records that come later. If the copy is to \
+             replace these files, stop the broker first, and salvage again",
+            Printable(job.partition.origin.path().display())
+        );
+    }
     let writing = if args.dry_run { Writing::Nothing } else { Writing::Files };
     let leader_epochs = if args.reset_epochs { LeaderEpochs::Reset } else { LeaderEpochs::Keep };
     let options = salvage::Options { writing, leader_epochs, ..salvage::Options::default() };

@@ -1,11 +1,15 @@
 //! Prints the verdict of `topicfs verify` on a broker's next start.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 
 use serde::Serialize;
 
 use super::messages::counted;
-use crate::inspect::verify::start::{Config, Effect, Prediction, Verdict};
+use crate::inspect::verify::start::{Config, Effect, Prediction, Verdict, cause_of};
+
+/// The text names so many of the partitions that would be dropped.
+const SHOWN_PARTITIONS: usize = 10;
 
 /// A verdict in JSON format. `docs/verify.md` documents the keys.
 #[derive(Serialize)]
@@ -15,8 +19,7 @@ pub(super) struct Start<'a> {
     findings: Vec<Finding<'a>>,
     dropped: Vec<Dropped<'a>>,
     unknown: &'a [String],
-    #[serde(skip)]
-    sentence: String,
+    advice: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -35,81 +38,132 @@ struct Dropped<'a> {
     bytes: Option<u64>,
 }
 
+/// Prints findings for people. A finding that was printed before the check of the segments is not repeated after it.
+#[derive(Default)]
+pub(super) struct FindingPrinter {
+    printed: HashSet<String>,
+}
+
 impl<'a> Start<'a> {
     pub(super) fn new(config: &'a Config, prediction: &'a Prediction) -> Self {
         let findings = prediction.findings.iter().map(|finding| Finding {
             file: finding.file.to_string_lossy(),
-            effect: match finding.effect {
-                Effect::Refusal => "refusal",
-                Effect::Offline(_) => "offline",
-                Effect::Loss(_) => "loss",
-                Effect::Doubt => "doubt",
-                Effect::Risk => "risk",
-            },
+            effect: name_of(&finding.effect),
             cause: &finding.cause,
             remedy: &finding.remedy,
             commands: &finding.commands,
         });
-        let findings: Vec<_> = findings.collect();
         let dropped = prediction.dropped().into_iter();
-        let dropped: Vec<_> = dropped
-            .map(|(name, bytes)| Dropped { topic: &name.topic, partition: name.partition, bytes })
-            .collect();
-        let (verdict, sentence) = match prediction.verdict() {
-            Verdict::Starts => ("starts", "nothing in these files stops the broker".to_owned()),
-            Verdict::Unknown => {
-                ("unknown", "unknown, since some files could not be checked or judged".to_owned())
-            }
-            Verdict::Refuses => (
-                "refuses",
-                format!("the broker will refuse to start: {}: {}", findings[0].file, findings[0].cause),
-            ),
-            Verdict::Drops if dropped.is_empty() => {
-                ("drops", "the broker will start with a directory offline".to_owned())
-            }
-            Verdict::Drops => (
-                "drops",
-                format!("the broker will start, and drop records of {}", counted(dropped.len(), "partition")),
-            ),
-        };
+        let dropped =
+            dropped.map(|(name, bytes)| Dropped { topic: &name.topic, partition: name.partition, bytes });
         Self {
             config: config.path.to_string_lossy(),
-            verdict,
-            findings,
-            dropped,
+            verdict: match prediction.verdict() {
+                Verdict::Starts => "starts",
+                Verdict::Unknown => "unknown",
+                Verdict::Refuses => "refuses",
+                Verdict::Drops => "drops",
+            },
+            findings: findings.collect(),
+            dropped: dropped.collect(),
             unknown: &prediction.unknown,
-            sentence,
+            advice: &prediction.advice,
         }
     }
+}
 
-    pub(super) fn print(&self, problems: u64) {
+impl FindingPrinter {
+    pub(super) fn print_early(&mut self, config: &Config, refusals: &Prediction) {
+        self.print_findings(refusals);
+        eprintln!("Verdict for {}: {}.", config.path.display(), sentence(refusals, 0));
+        eprintln!("Checking the segments now, which may show more.");
+    }
+
+    pub(super) fn print_verdict(&mut self, config: &Config, prediction: &Prediction, problems: u64) {
         eprintln!("Not known here:");
-        for sentence in self.unknown {
+        for sentence in &prediction.unknown {
             eprintln!("  {sentence}");
         }
-        for Finding { file, effect, cause, remedy, commands } in &self.findings {
-            eprintln!("{effect}: {file}: {cause}");
-            eprintln!("  {remedy}");
-            for command in *commands {
-                eprintln!("  $ {command}");
-            }
-        }
-        if self.findings.iter().flat_map(|finding| finding.commands).any(|command| command.contains("SAFE/"))
-        {
-            eprintln!(
-                "SAFE is an empty directory outside of the data directories. Stop the broker first, and verify again afterwards."
-            );
-        }
-        for Dropped { topic, partition, bytes } in &self.dropped {
+        self.print_findings(prediction);
+        let dropped = prediction.dropped();
+        for (name, bytes) in dropped.iter().take(SHOWN_PARTITIONS) {
             let size =
                 bytes.map_or_else(|| "an unknown number of bytes".to_owned(), |bytes| counted(bytes, "byte"));
-            eprintln!("would be dropped: {topic}-{partition}, {size}");
+            eprintln!("would be dropped: {name}, {size}");
         }
-        if problems > 0 && self.verdict == "starts" {
+        if let more @ 1.. = dropped.len().saturating_sub(SHOWN_PARTITIONS) {
+            eprintln!("would be dropped: {}, which --json lists", counted(more, "more partition"));
+        }
+        eprintln!("Verdict for {}: {}.", config.path.display(), sentence(prediction, problems));
+    }
+
+    pub(super) fn print_findings(&mut self, prediction: &Prediction) {
+        let (mut needs_safe, mut has_repeated) = (false, false);
+        for group in prediction.groups() {
+            let (first, cause) = (group[0], cause_of(&group));
+            let line = format!("{}: {}: {cause}", name_of(&first.effect), first.file.display());
+            if !self.printed.insert(line.clone()) {
+                has_repeated = true;
+                continue;
+            }
+            eprintln!("{line}");
+            eprintln!("  {}", first.remedy);
+            for command in group.iter().flat_map(|finding| &finding.commands) {
+                // Two findings may have one remedy, and a second `mv` would fail.
+                if self.printed.insert(command.clone()) {
+                    eprintln!("  $ {command}");
+                    needs_safe |= command.contains("SAFE/");
+                }
+            }
+        }
+        if has_repeated {
+            eprintln!("The top of this report has what stops the broker, with its remedy.");
+        }
+        if needs_safe {
             eprintln!(
-                "The problems in the report don't stop a start, but records may be missing or unreadable."
+                "SAFE is a directory outside of the data directories. Stop the broker first, and verify again afterwards."
             );
         }
-        eprintln!("Verdict for {}: {}.", self.config, self.sentence);
+        prediction.advice.iter().for_each(|sentence| eprintln!("{sentence}"));
+    }
+}
+
+const fn name_of(effect: &Effect) -> &'static str {
+    match effect {
+        Effect::Refusal => "refusal",
+        Effect::Offline(_) => "offline",
+        Effect::Loss(_) => "loss",
+        Effect::Doubt => "doubt",
+        Effect::Risk => "risk",
+    }
+}
+
+/// People read only the last line. So it gives an all-clear only if the report has neither a problem nor a finding.
+fn sentence(prediction: &Prediction, problems: u64) -> String {
+    let start = if prediction.has_doubt() {
+        "the broker may fail; if it starts, it will"
+    } else {
+        "the broker will start, and"
+    };
+    match (prediction.verdict(), prediction.findings.first()) {
+        (Verdict::Refuses, Some(first)) => {
+            format!("the broker will refuse to start: {}: {}", first.file.display(), first.cause)
+        }
+        (Verdict::Drops, _) => match prediction.dropped().len() {
+            0 => format!("{start} take a directory offline"),
+            count => format!("{start} drop records of {}", counted(count, "partition")),
+        },
+        (Verdict::Starts, _) if problems > 0 => format!(
+            "the broker will start, but records may be missing or unreadable: see the {} above",
+            counted(problems, "problem")
+        ),
+        (Verdict::Starts, Some(_)) => {
+            format!("the broker will probably start, but see the {} above", counted(prediction.findings.len(), "risk"))
+        }
+        (Verdict::Starts, None) => {
+            "nothing in these files stops the broker. This covers only the files: not the network, most settings or the \
+             broker's version".to_owned()
+        }
+        _ => "unknown, since some files could not be checked or judged".to_owned(),
     }
 }

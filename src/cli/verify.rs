@@ -12,7 +12,7 @@ use super::named::Named;
 use super::output::Stdout;
 use super::paths::want_only;
 use super::status::FOUND_WRONG;
-use super::verdict::Start;
+use super::verdict::{FindingPrinter, Start};
 use crate::catalog::Catalog;
 use crate::config::Caller;
 use crate::inspect::verify::sources::Sources;
@@ -84,38 +84,39 @@ pub(super) fn run_for(args: &VerifyArgs, topics: &[String]) -> anyhow::Result<Ex
     for file in &sources.files {
         print(args, &mut out, &verify::single_file(file, options), &mut total)?;
     }
-    let mut evidence = Evidence::default();
+    let is_for_people = !args.quiet && args.format == ReportFormat::Text;
+    let mut printer = FindingPrinter::default();
+    for node in sources.nodes.iter().filter(|_| is_for_people) {
+        start::foresee(node, options.limits).inspect(|early| printer.print_early(node, early));
+    }
+    let (mut evidence, mut guessed) = (Evidence::default(), Vec::new());
     for source in &sources.catalogs {
         if sources.nodes.is_empty() {
-            print(
-                args,
-                &mut out,
-                &Report::of(start::notes(source.data_directories(), options.limits)),
-                &mut total,
-            )?;
+            let nodes = start::guessed_nodes(source.data_directories());
+            print(args, &mut out, &Report::of(start::notes(&nodes, options.limits)), &mut total)?;
+            guessed.extend(nodes);
         }
-        check(
-            args,
-            source,
-            &named,
-            &mut out,
-            &mut total,
-            (!sources.nodes.is_empty()).then_some(&mut evidence),
-        )?;
+        let has_nodes = !sources.nodes.is_empty() || !guessed.is_empty();
+        check(args, source, &named, &mut out, &mut total, has_nodes.then_some(&mut evidence))?;
     }
     let predictions: Vec<_> =
         sources.nodes.iter().map(|node| start::predict(node, &evidence, options.limits)).collect();
     for prediction in &predictions {
-        print(args, &mut out, &Report::of(start::problems(prediction, &evidence)), &mut total)?;
+        total.add(&Report::of(start::problems(prediction, &evidence, false)).counts);
+        let shown = Report::of(start::problems(prediction, &evidence, is_for_people));
+        print(args, &mut out, &shown, &mut Counts::default())?;
     }
     out.flush()?;
     if !args.quiet {
         let starts: Vec<_> =
             sources.nodes.iter().zip(&predictions).map(|(node, one)| Start::new(node, one)).collect();
         eprintln!("{}", summary(args.format, &total, &starts));
-        if let ReportFormat::Text = args.format {
-            starts.iter().for_each(|start| start.print(total.problems));
-        }
+    }
+    for node in guessed.iter().filter(|_| is_for_people && total.problems > 0) {
+        printer.print_findings(&start::repairs(node, &evidence, options.limits));
+    }
+    for (node, prediction) in sources.nodes.iter().zip(&predictions).filter(|_| is_for_people) {
+        printer.print_verdict(node, prediction, total.problems);
     }
     Ok(if total.problems > 0 { ExitCode::from(FOUND_WRONG) } else { ExitCode::SUCCESS })
 }

@@ -32,7 +32,7 @@ pub struct CheckpointError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckpointFault {
-    /// The line is not UTF-8.
+    /// The line is not UTF-8, or has NUL bytes.
     #[error("it is not text")]
     NotText,
     /// The version is not 0.
@@ -111,7 +111,14 @@ fn parse<T, const N: usize>(
     bytes: &[u8],
     entry: impl Fn([&str; N]) -> Result<T, CheckpointFault>,
 ) -> Result<Vec<T>, CheckpointError> {
-    let at = |line, fault| CheckpointError { line, fault };
+    // A power failure leaves NUL bytes, which no message should quote.
+    let at = |line: usize, fault| {
+        let has_nul = bytes
+            .split(|byte| *byte == b'\n')
+            .nth(line.saturating_sub(1))
+            .is_some_and(|text| text.contains(&0));
+        CheckpointError { line, fault: if has_nul { CheckpointFault::NotText } else { fault } }
+    };
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let before = bytes.get(..error.valid_up_to()).unwrap_or_default();
         let newlines = before.iter().filter(|&&byte| byte == b'\n').count();

@@ -52,6 +52,13 @@ pub fn topic(name: &str, id: u8) -> Vec<u8> {
     [&[1, 2, 0][..], &compact(name), &[id; 16], &[0]].concat()
 }
 
+/// Encodes the PartitionRecord of a topic's partition 0. All replicas are in sync, and the first one leads.
+pub fn partition(topic_id: u8, replicas: &[i32]) -> Vec<u8> {
+    let mut list = vec![u8::try_from(replicas.len() + 1).unwrap()];
+    list.extend(replicas.iter().flat_map(|id| id.to_be_bytes()));
+    [&[1, 3, 0, 0, 0, 0, 0][..], &[topic_id; 16], &list, &list, &[1, 1], &list[1..5], &[0; 9]].concat()
+}
+
 /// Encodes a RemoveTopicRecord.
 pub fn removal_of_topic(id: u8) -> Vec<u8> {
     [&[1, 9, 0][..], &[id; 16], &[0]].concat()

@@ -7,13 +7,19 @@ use serde_json::{Value, json};
 
 use crate::common::fixtures;
 use crate::common::kafka::{classes, free_ports};
+use crate::common::metadata::{self, MetadataDirectory};
 use crate::common::mounted::{has, skip};
 use crate::common::process::Run;
-use crate::common::script::shell;
+use crate::common::script::{bash, shell};
+use crate::common::size::scaled;
 use crate::common::users::own_uid;
 
 const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/mishaps");
 const NEWEST: &str = "4.4.0";
+const ALL_CLEAR: &str = "nothing in these files stops the broker";
+/// Takes the lock of a running broker.
+const LOCK: &str = r#"coproc python3 -uc "import fcntl; f = open('a/.lock', 'w'); fcntl.lockf(f, fcntl.LOCK_EX); print(); open(0).read()"
+    read -r <&"${COPROC[0]}""#;
 /// `verdict` prints the exit code and the summary, as one line of JSON.
 const PRELUDE: &str = r#"set -e; . "$DATA/lib.sh"; prepare
     verdict() { code=0; topicfs verify --json ${1:-server.properties} > lines 2> summary || code=$?; echo "[$code, $(tail -n 1 summary)]"; }"#;
@@ -32,6 +38,11 @@ fn run(version: &str, script: &str, classes: &str) -> Vec<String> {
 
 fn summary(script: &str) -> (Value, Value) {
     serde_json::from_str(&run(NEWEST, script, "")[0]).unwrap()
+}
+
+/// Returns all that `verify` prints after a mishap.
+fn report(mishap: &str) -> String {
+    run(NEWEST, &format!("{mishap}; topicfs verify server.properties 2>&1 || true"), "").join("\n")
 }
 
 /// Turns a line of `verdict` into the words of `outcome`.
@@ -102,14 +113,183 @@ fn a_broker_refuses_and_drops_as_predicted_and_serves_all_after_the_remedies() {
 #[ignore = "needs a JVM"]
 fn the_advice_brings_the_records_back_after_the_metadata_is_gone() {
     let Some(classes) = (has("javac") && has("mvn") && has("kcat")).then(classes).flatten() else { return };
-    let script = r#"rm -r $M; cp -a spare/formatted/. .; follow
-        load=$(topicfs verify server.properties 2>&1 | grep -o 'topicfs copy[^`]*' |
-            sed "s|DIR,DIR TOPIC|SAFE/records/a,SAFE/records/b orders|; s|HOST:PORT|$BROKER|")
-        start; trap 'kill -9 -- -$pid' EXIT; $load >&2
+    let script = r#"offsets() { kcat -b $BROKER -G billing -X auto.offset.reset=earliest -e -q -f '%o\n' "$@" orders; }
+        configure offsets.topic.{replication.factor,num.partitions}=1 group.initial.rebalance.delay.ms=0
+        start; trap 'kill -9 -- -$pid' EXIT; offsets -c 70 > /dev/null; kill $pid; wait $pid || true
+        rm -r $M; cp -a spare/formatted/. .; follow
+        load=$(topicfs verify server.properties 2>&1 | grep -o 'topicfs restore[^`]*' | sed "s|HOST:PORT|$BROKER|")
+        start; eval "$load" >&2
         for number in 0 1; do kcat -C -b $BROKER -t orders -p $number -e -q | cksum; done
-        for _ in $S0 $S1 $S2; do seq -f %0100g 100; done | cksum"#;
+        for _ in $S0 $S1 $S2; do seq -f %0100g 100; done | cksum; offsets | wc -l"#;
     let lines = run(NEWEST, script, &classes);
-    assert_eq!([&lines[0], &lines[1]], [&lines[2]; 2]);
+    assert_eq!([&lines[0], &lines[1], &lines[3]], [&lines[2], &lines[2], "530"]);
+}
+
+#[test]
+#[ignore = "needs a JVM"]
+fn a_stuck_consumer_gets_past_a_repaired_segment() {
+    let Some(classes) = (has("javac") && has("mvn") && has("kcat")).then(classes).flatten() else { return };
+    let script = "overwrite $B/$S1.log 100; overwrite $B/$S2.log $(($(stat -c %s $B/$S2.log) - 9)); CRCS=true
+        outcome > /dev/null; wc -l < served-1; follow; outcome > /dev/null; xargs < served-1";
+    let lines = run(NEWEST, script, &classes);
+    let valid = Vec::from_iter((0..100).chain(110..290).map(|offset| offset.to_string()));
+    assert!(lines[0].parse::<u32>().unwrap() <= 100 && lines[1] == valid.join(" "), "{lines:?}");
+}
+
+/// `pairs.py` states the law. With a broker, a case takes ten seconds.
+#[test]
+#[ignore = "needs a JVM"]
+fn a_broker_serves_what_the_advice_has_not_saved() {
+    let Some(classes) = (has("javac") && has("mvn") && has("kcat")).then(classes).flatten() else { return };
+    assert_eq!(run(NEWEST, "$DATA/pairs.py {1..4} >&2; echo done", &classes), ["done"]);
+}
+
+#[test]
+#[ignore = "starts many programs"]
+fn no_printed_command_loses_a_record_after_random_mishaps() {
+    assert_eq!(run(NEWEST, &format!("$DATA/pairs.py $(seq {}) >&2; echo done", scaled(60)), ""), ["done"]);
+}
+
+#[test]
+fn files_that_fit_several_causes_get_no_command() {
+    let other_id = "sed -i 's/_id: .*/_id: b3RoZXJvdGhlcm90aGVyIQ/'";
+    for (mishap, advice) in [
+        ("mv a data; cp -a spare/formatted/a .; mv data a", "one level too deep"),
+        ("mv b data-0; mkdir b; mv data-0 b", "one level too deep"),
+        ("mv $B $B.bak", "give it its name back"),
+        ("mv $B/$S1.log $B/old.log", "give it its name back"),
+        ("gzip -k $B/$S1.log; : > $B/$S1.log", "An interrupted decompression"),
+        ("rm -r b; mkdir b", "may not be mounted"),
+        ("rm ?/meta.properties", "Other nodes and the broker's old logs"),
+        (&format!("cp -a $A b; {other_id} b/orders-0/partition.metadata"), "an older snapshot"),
+        (
+            "sed -i s/^node.id=1/node.id=2/ b/meta.properties; rm $B/partition.metadata; mkdir a/x",
+            "Settle whose disks",
+        ),
+        (
+            "sed -i s/^node.id=1/node.id=0/ ?/meta.properties; configure node.id=0 controller.quorum.voters=0@$CONTROLLER",
+            "set node.id=1 again",
+        ),
+        (&format!("rm $B/partition.metadata; {LOCK}"), "Stop the broker, and verify again"),
+    ] {
+        let report = report(mishap);
+        assert!(
+            report.contains(advice) && !report.contains("  $ ") && !report.contains(ALL_CLEAR),
+            "{mishap}: {report}"
+        );
+    }
+}
+
+#[test]
+fn a_moved_partition_comes_with_the_way_back_for_its_records() {
+    let script = "cp -a $B $B.bak; topicfs verify server.properties 2>&1 | grep -c 'topicfs copy --append DIR'; follow
+        mkdir new; topicfs copy --create --append SAFE$PWD/$B.bak orders/1 new >&2; topicfs cat new orders | wc -l";
+    assert_eq!(run(NEWEST, script, ""), ["1", "300"]);
+}
+
+#[test]
+fn a_duplicate_stays_if_the_other_copy_is_corrupt() {
+    let script = "cp -a $A b; overwrite $A/$S1.log 100; follow; topicfs cat b orders/0 | wc -l";
+    assert_eq!(run(NEWEST, script, ""), ["300"]);
+}
+
+#[test]
+fn a_certain_loss_is_the_verdict_beside_a_doubt() {
+    let report = report("rm $A/partition.metadata; head -c 500 /dev/zero > $B/$S1.log.swap");
+    assert!(
+        report.contains("doubt: ") && report.ends_with("if it starts, it will drop records of 1 partition."),
+        "{report}"
+    );
+}
+
+#[test]
+fn what_stops_the_broker_comes_before_the_segments_and_only_once() {
+    let report =
+        report("overwrite $B/$S1.log 100; crash; head -c 200 /dev/zero > a/replication-offset-checkpoint");
+    let (early, late) = report.split_once("Checking the segments").expect(&report);
+    assert!(
+        early.starts_with("refusal: ") && early.contains("mv -i") && !early.contains("damaged"),
+        "{report}"
+    );
+    assert!(
+        late.contains("damaged") && late.contains("recover --repair") && !late.contains("mv -i"),
+        "{report}"
+    );
+    let verdict = report.lines().last().unwrap();
+    assert!(early.contains(verdict) && verdict.ends_with("line 1: it is not text."), "{report}");
+}
+
+#[test]
+fn a_cause_that_many_partitions_share_is_one_finding() {
+    let mishap = "for n in {10..49}; do cp -a $B b/old-$n; : > b/old-$n/partition.metadata; done";
+    let report = report(mishap);
+    let findings = report.lines().filter(|line| line.starts_with("refusal: "));
+    assert!(findings.count() == 1 && report.contains("(and 39 more like it)"), "{report}");
+    assert_eq!(report.matches("would be dropped").count(), 11, "{report}");
+    let (_, summary) = summary(&format!("{mishap}; verdict"));
+    let findings = summary["start"][0]["findings"].as_array().unwrap();
+    assert_eq!(findings.iter().filter(|finding| finding["effect"] == "refusal").count(), 40);
+}
+
+#[test]
+fn only_a_report_without_findings_and_problems_ends_in_an_all_clear() {
+    assert!(report(":").lines().last().unwrap().contains("stops the broker. This covers only the files"));
+    for (mishap, text) in [
+        ("overwrite $B/$S1.log 100", "$ topicfs recover --repair orders/1 --quarantine SAFE/"),
+        ("configure controller.quorum.voters=1@127.0.0.1:7", "has the port 7 for this node"),
+        ("configure 'process.roles=${env:ROLES}'", "config provider"),
+        ("configure 'log.dirs=a,${env:SECOND}'", "config provider"),
+    ] {
+        let report = report(mishap);
+        assert!(report.contains(text) && !report.contains(ALL_CLEAR), "{mishap}: {report}");
+    }
+    let bare = run(NEWEST, "overwrite $B/$S1.log 100; topicfs verify a,b 2>&1 || true", "").join("\n");
+    assert!(bare.contains("$ topicfs recover --repair orders/1"), "{bare}");
+}
+
+/// Returns a broker with the partition `t/0`, whose first batch is corrupt.
+fn broker_with(replicas: &[i32], more: &[Vec<u8>]) -> MetadataDirectory {
+    let mut directory = MetadataDirectory::new();
+    directory.append(&[&[metadata::topic("t", 1), metadata::partition(1, replicas)], more].concat());
+    let script = r"mkdir t-0; printf 'version: 0\ntopic_id: AQEBAQEBAQEBAQEBAQEBAQ' > t-0/partition.metadata
+        for value in one two; do echo $value | topicfs append . t/0; done
+        printf X | dd of=t-0/00000000000000000000.log bs=1 seek=66 conv=notrunc status=none
+        printf '%s\n' process.roles=broker node.id=7 log.dirs=$PWD controller.{listener.names=C,quorum.voters=1@c:1} > server.properties";
+    shell("bash", directory.path(), &format!("set -e; {script}")).succeed();
+    directory
+}
+
+#[test]
+fn another_replica_comes_before_a_repair() {
+    for (replicas, has_others) in [(&[7][..], false), (&[7, 8], true)] {
+        let directory = broker_with(replicas, &[]);
+        let (_, _, report) = bash(directory.path(), "topicfs verify server.properties");
+        assert_eq!(report.contains("Another replica probably has"), has_others, "{report}");
+        assert_eq!(report.contains("$ topicfs recover --repair t/0"), !has_others, "{report}");
+        let (_, _, said) = bash(directory.path(), "topicfs recover --repair t --dry-run .");
+        assert_eq!(said.contains("another one probably has"), has_others, "{said}");
+    }
+}
+
+#[test]
+fn segments_that_kafka_4_refuses_are_a_risk() {
+    for (bytes, is_risk) in [("1048575", true), ("1048576", false)] {
+        let directory = broker_with(&[7], &[metadata::config(2, "t", "segment.bytes", Some(bytes))]);
+        let (_, _, report) = bash(directory.path(), "topicfs verify server.properties");
+        assert_eq!(report.contains("the topic t has segment.bytes"), is_risk, "{report}");
+    }
+}
+
+#[test]
+fn root_is_told_who_owns_the_files() {
+    if own_uid() != 0 {
+        return skip("needs root");
+    }
+    let report = report("chown -R 65534:65534 a b; chown 0:0 $B/$S1.log");
+    assert!(
+        report.contains("belong to user 65534, and you are user 0") && !report.contains("$ chown"),
+        "{report}"
+    );
 }
 
 #[test]
@@ -209,9 +389,7 @@ fn a_clean_shutdown_shows_a_missing_partition_without_metadata() {
 #[test]
 fn a_missing_partition_that_is_no_finding_is_named() {
     let crashed = "configure process.roles=broker controller.quorum.voters=100@$CONTROLLER; rm -r $M; crash";
-    let running = r#"printf '0\n0\n' | tee b/re*-checkpoint >&2; rm ?/.kafka_cleanshutdown
-        coproc python3 -uc "import fcntl; f = open('a/.lock', 'w'); fcntl.lockf(f, fcntl.LOCK_EX); print(); open(0).read()"
-        read -r <&"${COPROC[0]}""#;
+    let running = &format!(r"printf '0\n0\n' | tee b/re*-checkpoint >&2; rm ?/.kafka_cleanshutdown; {LOCK}");
     for state in [crashed, running] {
         let lines = run(NEWEST, &format!("{state}; verdict; rm -r $B; verdict"), "");
         assert_eq!([predicted(&lines[0]), predicted(&lines[1])], ["starts"; 2], "{state}");

@@ -185,18 +185,12 @@ fn truncate_gives_advice_that_works_whichever_segments_are_corrupt() {
         let corrupt = (0..4).filter(|index| bits >> index & 1 == 1);
         let changes = Vec::from_iter(corrupt.map(|index| spoil(&format!("d/t-0/{:020}.log", 50 * index))));
         let change = format!("{shutdown}; {}", changes.join("; "));
-        let (dry, mut said) = both(&scripts, &change, truncate, 2);
+        let (dry, said) = both(&scripts, &change, truncate, 2);
         assert_eq!(dry, said, "{change}");
-        // The first message may concern only the end of the log.
-        let has_worked = (0..2).any(|_| {
-            assert!(said.contains("topicfs recover --quarantine DIR"), "{change}: {said}");
-            let indexes = Vec::from_iter(said.split([' ', ';']).filter(|word| word.ends_with(".index")));
-            scripts.succeed(&format!("rm -rf cut {}; topicfs recover --quarantine cut d", indexes.join(" ")));
-            let (status, text) = scripts.run(&format!("topicfs {truncate}"));
-            said = text;
-            status == 0
-        });
-        assert!(has_worked, "{change}: {said}");
+        assert!(said.contains("topicfs recover ") && said.contains("--repair TOPIC/N"), "{change}: {said}");
+        scripts.succeed(&format!(
+            "rm -rf cut; topicfs recover --repair t/0 --quarantine cut d; topicfs {truncate}"
+        ));
         scripts.succeed("topicfs verify -q d");
     }
 }

@@ -3,6 +3,7 @@
 mod abandoned;
 mod broker_epoch;
 mod dry_runs;
+mod in_place;
 mod recover;
 mod recover_files;
 mod reindex;

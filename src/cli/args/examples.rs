@@ -251,9 +251,13 @@ pub(super) const RECOVER_EXAMPLES: &str = "\
 Examples:
   topicfs recover --dry-run data   # how to fix or repair logs after a crash
   topicfs recover --quarantine /var/tmp/cut data
+  topicfs recover --repair orders/0 --quarantine /var/tmp/corrupt data
 
 Without --quarantine, only an incomplete last batch or zeros at the end of a log are truncated. The exit status is 1 if \
-more has to be truncated.";
+more has to be truncated.
+
+--repair reads the whole partition, and keeps all valid batches at their offsets. The quarantine gets the original \
+segments. The exit status is 1 if the marker of a transaction may be lost.";
 
 pub(super) const DUMP_ABOUT: &str = "\
 Print segments, indexes, snapshots and checkpoints as kafka-dump-log does

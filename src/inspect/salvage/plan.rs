@@ -180,8 +180,8 @@ fn left_out(note: &Problem, patterns: &[Pattern], used: &mut [bool]) -> OmittedF
     }
 }
 
-/// The data directories to write: `out` itself if there is one, else directories inside `out` with the names of the sources.
-fn directories(roots: &[PathBuf], partitions: &[Arc<Partition>], out: &Path) -> Vec<DataDirectory> {
+/// Returns the place of each source's copy: `out` itself if there is one, else a directory inside `out` with the name of the source.
+pub(in crate::inspect) fn places_of(roots: &[PathBuf], out: &Path) -> Vec<PathBuf> {
     let mut used = HashSet::new();
     let mut free = |root: &Path| {
         let name =
@@ -190,13 +190,18 @@ fn directories(roots: &[PathBuf], partitions: &[Arc<Partition>], out: &Path) -> 
         let mut candidates = std::iter::once(name.clone()).chain(numbered);
         candidates.find(|candidate| used.insert(candidate.clone())).unwrap_or(name)
     };
+    roots.iter().map(|root| if roots.len() == 1 { out.to_owned() } else { out.join(free(root)) }).collect()
+}
+
+/// The data directories to write.
+fn directories(roots: &[PathBuf], partitions: &[Arc<Partition>], out: &Path) -> Vec<DataDirectory> {
     let is_single = |root: &Path| partitions.iter().any(|partition| partition.origin.path() == root);
-    let directory = |root: &PathBuf| DataDirectory {
+    let directory = |(root, path): (&PathBuf, PathBuf)| DataDirectory {
         source: Some(root.clone()).filter(|root| !is_single(root)),
         around: if is_single(root) { files::directory_of(root) } else { root }.to_owned(),
-        path: if roots.len() == 1 { out.to_owned() } else { out.join(free(root)) },
+        path,
     };
-    roots.iter().map(directory).collect()
+    roots.iter().zip(places_of(roots, out)).map(directory).collect()
 }
 
 fn other_copy(gap: &Gap) -> OmittedFile {

@@ -54,6 +54,11 @@ pub(crate) fn data_directories_of(properties: &Properties) -> impl Iterator<Item
     dirs.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 
+/// Whether a broker's config provider fills in this value, as for `${env:NAME}`.
+pub(crate) fn is_provided(value: &str) -> bool {
+    value.contains("${")
+}
+
 /// Adds the paths that `part` stands for: itself, or the `log.dirs` of a configuration.
 pub(crate) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogError> {
     let path = Path::new(part);
@@ -68,6 +73,12 @@ pub(crate) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogErro
         let is_client = properties.get("bootstrap.servers").is_some();
         let reason = if is_client { CLUSTER_HAS_NO_FILES } else { "sets neither log.dirs nor log.dir" };
         return Err(not_a_source(path, reason));
+    }
+    if data_directories_of(&properties).any(|directory| is_provided(&directory.to_string_lossy())) {
+        return Err(not_a_source(
+            path,
+            "log.dirs comes from a config provider, which only the broker can ask; pass a copy of this file with the values filled in",
+        ));
     }
     paths.extend(data_directories_of(&properties));
     Ok(())

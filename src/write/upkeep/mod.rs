@@ -12,6 +12,7 @@
 //! | [`listing`] | lists the segments of a directory without reading them |
 //! | [`retention`] | chooses segments that are too old, too many, or below the log start offset |
 //! | [`reindex`] | rebuilds indexes, snapshots and leader epochs from logs |
+//! | `repair` | replaces corrupt segments by their valid batches |
 //! | [`tiered`] | guesses whether a topic has segments in tiered storage |
 //! | [`truncation`] | cuts a log at an offset, as a follower does |
 //!
@@ -24,6 +25,7 @@ pub mod listing;
 pub mod policy;
 pub mod reindex;
 pub mod removal;
+pub(crate) mod repair;
 pub mod retention;
 pub mod survey;
 pub mod tiered;

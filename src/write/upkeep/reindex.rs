@@ -126,10 +126,7 @@ pub fn in_place(
     to: Output<'_>,
     progress: &dyn Fn(u64),
 ) -> Result<Reindexed, ReindexError> {
-    let segments = loadable_segments(directory, name, limits)?;
-    if let Some(swap) = segments.iter().find(|segment| is_swap(segment)) {
-        return Err(ReindexError::Swap { path: swap.path.clone() });
-    }
+    let segments = settled_segments(directory, name, limits)?;
     let mut rebuild = Rebuild::new(directory, Some(directory), sizes, to);
     rebuild.run(&segments, log_start, limits, progress)?;
     // If there is no log, don't treat the other files as leftovers: an operator may be restoring the logs.
@@ -137,6 +134,19 @@ pub fn in_place(
         rebuild.remove_others()?;
     }
     Ok(rebuild.done)
+}
+
+/// Lists the segments of a partition that a broker can load, and that no compaction has left half done.
+pub(super) fn settled_segments(
+    directory: &Path,
+    name: &TopicPartition,
+    limits: Limits,
+) -> Result<Arc<[Arc<Segment>]>, ReindexError> {
+    let segments = loadable_segments(directory, name, limits)?;
+    match segments.iter().find(|segment| is_swap(segment)) {
+        Some(swap) => Err(ReindexError::Swap { path: swap.path.clone() }),
+        None => Ok(segments),
+    }
 }
 
 /// Writes a partition's indexes, snapshots and leader epochs to `out/<partition>/`. The partition itself is only read.

@@ -33,10 +33,11 @@ start() {
     local owner as=
     owner=$(stat -c %u a)
     [ "$owner" = "$(id -u)" ] || as="setpriv --reuid $owner --regid $owner --clear-groups"
-    $as timeout -s KILL 150 "${JAVA[@]}" kafka.Kafka server.properties > broker.log 2>&1 < /dev/null & pid=$!
+    $as timeout -s KILL "${PATIENCE:-150}" "${JAVA[@]}" kafka.Kafka server.properties > broker.log 2>&1 < /dev/null & pid=$!
     while is_alive && ! listed 2 | grep -q 'broker [0-9]* at'; do sleep .2; done
 }
 # Prints "refuses", "starts", or "drops" with the partitions that the broker doesn't serve from offset 0 to 299.
+# The files served-N get the offsets.
 outcome() {
     local dropped='' number
     start
@@ -46,7 +47,8 @@ outcome() {
     ! is_alive || sleep 2
     for number in 0 1; do
         is_alive && listed | grep -q "partition $number, leader 1" &&
-            [ "$(timeout 20 kcat -C -b "$BROKER" -t orders -p $number -c 300 -e -q -f '%o\n' | sed -n '1p;$p' | xargs)" = '0 299' ] ||
+            [ "$(timeout 20 kcat -C -b "$BROKER" -t orders -p $number -c 300 -e -q -X "check.crcs=${CRCS:-false}" -f '%o\n' |
+                tee served-$number | sed -n '1p;$p' | xargs)" = '0 299' ] ||
             dropped+=" orders-$number"
     done
     if ! is_alive || ! listed > /dev/null; then echo refuses; elif [ "$dropped" ]; then echo "drops$dropped"; else echo starts; fi

@@ -1,12 +1,20 @@
 //! The result of a prediction: causes, their effects on the start, and their remedies.
+//!
+//! People run the commands without judgement, so a finding has one only if a single cause explains the files. No command deletes
+//! or overwrites: it first puts what it replaces into `SAFE`, at the same path as before.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 
 use crate::inspect::verify::start::node::{Disk, Log, Node};
 use crate::log::problem::Problem;
+use crate::storage::files::{self, directory_of, real};
 use crate::units::TopicPartition;
 use crate::units::printable::quoted;
+
+/// More findings than this with one remedy are shown as one.
+const FEW: usize = 3;
 
 /// The effect of a finding on the broker's start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +55,10 @@ pub(crate) struct Prediction {
     pub(crate) findings: Vec<Finding>,
     /// Sentences about what the files can't show.
     pub(crate) unknown: Vec<String>,
+    /// Sentences about all remedies.
+    pub(crate) advice: Vec<String>,
+    /// Whether the directories may not be this node's. Then the other findings may have that cause too.
+    pub(super) doubts_disks: bool,
     /// The first file that matters, but was not read.
     pub(super) unread: Option<Problem>,
     /// The partitions of each data directory, with their sizes.
@@ -85,31 +97,85 @@ impl Finding {
         self
     }
 
+    /// Moves a file or directory that has no records.
     pub(super) fn move_away(&mut self) -> &mut Self {
-        self.run(format!("mv -i {} SAFE/", quoted(&self.file)))
+        let (file, safe) = (quoted(&self.file), in_safe(directory_of(&self.file)));
+        self.run(format!("mkdir -p {0} && mv -i {file} {0}", quoted(safe.join(""))))
     }
 
-    /// Adds the command that replaces a file with `lines`.
-    pub(super) fn write(&mut self, file: &Path, lines: &[String]) -> &mut Self {
-        let words: Vec<_> = lines.iter().map(quoted).collect();
-        self.run(format!("printf '%s\\n' {} > {}", words.join(" "), quoted(file)))
+    /// Moves a directory with records of the partition `name`, and says how they return.
+    pub(super) fn move_records(&mut self, directory: &Path, name: &TopicPartition) -> &mut Self {
+        self.remedy.push_str(
+            " Its records stay readable in the new directory DIR below SAFE. If you miss any, `topicfs copy --append DIR \
+             TOPIC/PARTITION kafka://HOST:PORT` produces them all again.",
+        );
+        let safe = in_safe(directory);
+        let target = quoted(safe.join(name.to_string()));
+        self.run(format!("mkdir -p {} && mv -i {} {target}", quoted(&safe), quoted(directory)))
     }
+
+    /// Lets the last command run only if another one succeeds.
+    pub(super) fn only_if(&mut self, condition: &str) {
+        if let Some(command) = self.commands.last_mut() {
+            *command = format!("{condition} && {command}");
+        }
+    }
+
+    /// Adds the command that writes `lines` into a new file.
+    pub(super) fn write(&mut self, file: &Path, lines: &[String]) -> &mut Self {
+        let directory = directory_of(file);
+        let first_step = match (files::exists(file), files::exists(directory)) {
+            (true, _) => format!(
+                "mkdir -p {0} && cp -i {1} {0} && ",
+                quoted(in_safe(directory).join("")),
+                quoted(file)
+            ),
+            (false, true) => String::new(),
+            (false, false) => format!("mkdir -p {} && ", quoted(directory)),
+        };
+        let words = Vec::from_iter(lines.iter().map(quoted)).join(" ");
+        self.run(format!("{first_step}printf '%s\\n' {words} > {}", quoted(file)))
+    }
+}
+
+/// Returns the place for the former content of a directory. Two disks have files of the same name.
+pub(super) fn in_safe(directory: &Path) -> PathBuf {
+    let absolute = real(directory);
+    Path::new("SAFE").join(absolute.strip_prefix("/").unwrap_or(&absolute))
 }
 
 impl Prediction {
     pub(crate) fn verdict(&self) -> Verdict {
-        let mut effects = self.findings.iter().map(|finding| &finding.effect);
+        let effects = self.findings.iter().map(|finding| &finding.effect);
         if effects.clone().any(|effect| *effect == Effect::Refusal) {
             Verdict::Refuses
-        } else if effects.clone().any(|effect| *effect == Effect::Doubt) {
-            Verdict::Unknown
-        } else if effects.any(|effect| matches!(effect, Effect::Offline(_) | Effect::Loss(_))) {
+        } else if effects.clone().any(|effect| matches!(effect, Effect::Offline(_) | Effect::Loss(_))) {
             Verdict::Drops
-        } else if self.unread.is_some() {
+        } else if self.has_doubt() {
             Verdict::Unknown
         } else {
             Verdict::Starts
         }
+    }
+
+    /// Whether a file that matters was not read, or has damage whose effect is not known.
+    pub(crate) fn has_doubt(&self) -> bool {
+        self.unread.is_some() || self.findings.iter().any(|finding| finding.effect == Effect::Doubt)
+    }
+
+    /// Returns the findings in their order. Many with the same effect and remedy form one group.
+    pub(crate) fn groups(&self) -> Vec<Vec<&Finding>> {
+        let (mut groups, mut numbers) = (Vec::new(), HashMap::new());
+        for finding in &self.findings {
+            let number =
+                *numbers.entry((discriminant(&finding.effect), &finding.remedy)).or_insert(groups.len());
+            groups.resize(groups.len().max(number + 1), Vec::new());
+            groups[number].push(finding);
+        }
+        let apart = |group: Vec<_>| {
+            if group.len() > FEW { vec![group] } else { group.chunks(1).map(<[_]>::to_vec).collect() }
+        };
+        groups.into_iter().flat_map(apart).collect()
     }
 
     /// The bytes of each partition that the broker won't serve once it starts.
@@ -163,9 +229,30 @@ impl Prediction {
                 finding.effect = Effect::Refusal;
             }
         }
+        self.withhold_unsafe_commands(node);
         self.findings.sort_by_key(|finding| finding.effect != Effect::Refusal);
         let held = |disk: &Disk| (disk.path.clone(), disk.current_logs().map(Log::name_and_size).collect());
         Self { held: node.data_disks().map(held).collect(), ..self }
+    }
+
+    /// Our own commands take the broker's lock before they change a file, and the others don't.
+    fn withhold_unsafe_commands(&mut self, node: &Node<'_>) {
+        let is_locking = |command: &String| {
+            (command.starts_with("topicfs ") || command.starts_with("sysctl ")) && !command.contains(" && ")
+        };
+        let mut has_withheld = false;
+        for finding in &mut self.findings {
+            let count = finding.commands.len();
+            finding
+                .commands
+                .retain(|command| !self.doubts_disks && (!node.is_running || is_locking(command)));
+            has_withheld |= finding.commands.len() < count;
+        }
+        if has_withheld {
+            let first_step =
+                if self.doubts_disks { "Settle whose disks these are" } else { "Stop the broker" };
+            self.advice.push(format!("Some remedies have no command yet. {first_step}, and verify again."));
+        }
     }
 }
 

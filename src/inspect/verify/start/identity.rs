@@ -1,5 +1,7 @@
 //! Compares the ids in each `meta.properties` with each other, with the configuration, and with the metadata.
 
+use std::collections::HashSet;
+
 use crate::format::names::META_PROPERTIES;
 use crate::format::uuid::Uuid;
 use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
@@ -7,7 +9,6 @@ use crate::inspect::verify::start::node::{Disk, Node, metadata_log_in};
 use crate::inspect::verify::start::quorum::{Quorum, is_reserved};
 use crate::log::problem::Kind;
 use crate::storage::files;
-use crate::units::printable::quoted;
 
 pub(super) fn check(node: &Node<'_>, quorum: Option<&Quorum>, prediction: &mut Prediction) {
     let config = node.config;
@@ -42,6 +43,24 @@ pub(super) fn check(node: &Node<'_>, quorum: Option<&Quorum>, prediction: &mut P
     }
 }
 
+/// Reports a node.id that was changed in the configuration and in `meta.properties` alike. Returns whether it was.
+pub(super) fn check_former_id(node: &Node<'_>, quorum: &Quorum, prediction: &mut Prediction) -> bool {
+    let Some(own) = own_id(node) else { return false };
+    let former_id = |disk: &Disk| quorum.broker_with(disk.id()?).filter(|former| *former != own);
+    let Some((disk, former)) = node.data_disks().find_map(|disk| Some((disk, former_id(disk)?))) else {
+        return false;
+    };
+    prediction.doubts_disks = true;
+    let cause = format!(
+        "the metadata has this directory for broker {former}, so broker {own} sets its partitions aside and can't register"
+    );
+    prediction.add(&disk.path.join(META_PROPERTIES), Effect::Refusal, cause).advise(format!(
+        "If this is that broker, set node.id={former} again: in the configuration, in each meta.properties, and in each \
+         list of voters. Otherwise mount this node's own disks."
+    ));
+    true
+}
+
 /// Whether the node's id and the place of its metadata log are beyond doubt.
 pub(super) fn is_settled(node: &Node<'_>) -> bool {
     let stored = node.metadata_disk().and_then(|disk| disk.meta()?.node_id);
@@ -63,6 +82,7 @@ fn compare(node: &Node<'_>, disk: &Disk, prediction: &mut Prediction) {
     let path = disk.path.join(META_PROPERTIES);
     let key = if node.config.is_kraft() { "node.id" } else { "broker.id" };
     if let Some((stored, own)) = meta.node_id.zip(own_id(node)).filter(|(stored, own)| stored != own) {
+        prediction.doubts_disks = true;
         let cause = format!("{key} is {stored} here, but this node has {own}");
         let finding = prediction.add(&path, Effect::Refusal, cause).advise(OTHER_DISK);
         if node.disks.iter().filter_map(Disk::meta).all(|other| other.node_id == Some(stored)) {
@@ -73,6 +93,7 @@ fn compare(node: &Node<'_>, disk: &Disk, prediction: &mut Prediction) {
         }
     }
     if let Some((stored, own)) = meta.cluster_id.as_deref().zip(cluster_id(node)).filter(|(a, b)| a != b) {
+        prediction.doubts_disks = true;
         let cause = format!("cluster.id is {stored} here, but {own} in the node's first directory");
         prediction.add(&path, Effect::Refusal, cause).advise(OTHER_DISK);
     }
@@ -111,28 +132,39 @@ fn advise_new_file(node: &Node<'_>, disk: &Disk, quorum: Option<&Quorum>, findin
         finding.advise("Move the file away. The broker writes a new one.").move_away();
         return;
     }
-    let cluster = cluster_id(node).unwrap_or("CLUSTER_ID");
-    if disk.logs.is_empty() && disk.metadata_log.is_none() && !files::exists(&finding.file) {
-        finding.advise("The directory has no partitions. Check its path, and that its disk is mounted. Only if the disk is new, format it.");
-        let config = quoted(&node.config.path);
-        finding.run(format!("kafka-storage.sh format --ignore-formatted -t {} -c {config}", quoted(cluster)));
+    let is_empty = disk.logs.is_empty() && disk.metadata_log.is_none() && !files::exists(&finding.file);
+    if is_empty && !quorum.is_some_and(|quorum| is_added(node, disk, quorum)) {
+        finding.advise(
+            "The directory has no partitions. Its path may be wrong, its disk may not be mounted, or the disk is new: findmnt \
+             and lsblk tell which. Format only a new disk, with `kafka-storage.sh format --ignore-formatted`. A controller of a \
+             dynamic quorum also needs --no-initial-controllers.",
+        );
         return;
     }
-    finding.advise("Restore the file, or write it again. Don't format the directory.");
-    if cluster_id(node).is_none() {
-        finding
-            .remedy
-            .push_str(" CLUSTER_ID is in the meta.properties of other nodes, and in the broker's old logs.");
-    }
-    let id = own_id(node).map_or_else(|| "NODE_ID".to_owned(), |id| id.to_string());
+    let Some((cluster, id)) = cluster_id(node).zip(own_id(node)) else {
+        finding.advise(
+            "Restore the file, or write one with version=1, cluster.id and node.id. Other nodes and the broker's old logs have \
+             these ids. Don't format the directory.",
+        );
+        return;
+    };
+    finding.advise(match is_empty {
+        true => "The other disks have all partitions, so this one is new. Give it the node's ids.",
+        false => "Restore the file, or write it again. Don't format the directory.",
+    });
     let mut lines = vec!["version=1".to_owned(), format!("cluster.id={cluster}"), format!("node.id={id}")];
     lines.extend(
         quorum.and_then(|quorum| former_id(node, disk, quorum)).map(|id| format!("directory.id={id}")),
     );
-    if files::exists(&finding.file) {
-        finding.run(format!("cp -i {} SAFE/", quoted(&finding.file)));
-    }
     finding.write(&disk.path.join(META_PROPERTIES), &lines);
+}
+
+/// Whether an empty directory was added to the node. If it stood for a disk that isn't mounted, partitions would be missing.
+fn is_added(node: &Node<'_>, disk: &Disk, quorum: &Quorum) -> bool {
+    let held: HashSet<_> = node.current_logs().map(|log| &log.name).collect();
+    let has_all =
+        own_id(node).is_some_and(|own| quorum.partitions_on(own).all(|(name, _)| held.contains(&name)));
+    has_all && node.metadata_log().is_some() && disk.foreign.is_empty()
 }
 
 /// The id under which the metadata knows a directory.

@@ -10,7 +10,7 @@ use crate::format::uuid::Uuid;
 use crate::inspect::verify::small;
 use crate::inspect::verify::start::evidence::{Evidence, is_unread, read};
 use crate::inspect::verify::start::finding::{Effect, Prediction};
-use crate::inspect::verify::start::node::{Disk, Log, Node};
+use crate::inspect::verify::start::node::{Disk, Log, Node, holds_batches};
 use crate::inspect::verify::start::quorum::Quorum;
 use crate::inspect::verify::start::replicas::advise_topic_id;
 use crate::inspect::verify::start::segments::{
@@ -30,7 +30,7 @@ pub(super) fn check(
     prediction: &mut Prediction,
 ) {
     if let Some((disk, log)) = node.metadata_disk().zip(node.metadata_log()) {
-        small_files(disk, log, quorum, prediction);
+        small_files(node, disk, log, quorum, prediction);
         segments::check_metadata(log, evidence, prediction);
     }
     let bootstrap = node.metadata_disk().map(|disk| disk.path.join(names::BOOTSTRAP_CHECKPOINT));
@@ -49,13 +49,14 @@ pub(super) fn check(
         let is_clean = node.is_running || disk.is_clean();
         let points = disk.offsets(names::RECOVERY_POINTS).unwrap_or_default();
         for log in &disk.logs {
-            small_files(disk, log, quorum, prediction);
+            small_files(node, disk, log, quorum, prediction);
             if let Some(problem) = evidence.unread_in(log) {
                 prediction.unread(&problem.file, &problem.cause);
             }
+            let known = prediction.findings.len();
             if log.kind == DirKind::Current {
                 let point = (!is_clean).then(|| points.get(&log.name).copied().unwrap_or(Offset(0)));
-                segments::check(log, point, evidence, prediction);
+                segments::check(log, point, quorum, evidence, prediction);
                 if !shortened.contains(&log.name) && segments::has_lost_end(log, point, evidence) {
                     lost_end("an index, a snapshot or a checkpoint", log, prediction);
                 }
@@ -63,7 +64,11 @@ pub(super) fn check(
                 segments::check_leftover(log, evidence, prediction);
             }
             if is_clean && !node.is_running && !matches!(log.kind, DirKind::Delete { .. }) {
-                active_segment(log, evidence, prediction);
+                active_segment(log, quorum, evidence, prediction);
+            }
+            // A finding about the start comes first, and usually has the same remedy.
+            if log.kind == DirKind::Current && prediction.findings.len() == known {
+                segments::stuck_consumers(log, quorum, evidence, prediction);
             }
         }
     }
@@ -132,7 +137,13 @@ fn start_beyond_end(checkpoint: &Path, log: &Log, prediction: &mut Prediction) {
         .run(format!("sed -i {} {}", quoted(script), quoted(checkpoint)));
 }
 
-fn small_files(disk: &Disk, log: &Log, quorum: Option<&Quorum>, prediction: &mut Prediction) {
+fn small_files(
+    node: &Node<'_>,
+    disk: &Disk,
+    log: &Log,
+    quorum: Option<&Quorum>,
+    prediction: &mut Prediction,
+) {
     for path in &log.files {
         let Some((effect, cause)) = fault_of(path, disk, log, prediction) else { continue };
         let finding = prediction.add(path, effect, cause);
@@ -144,14 +155,18 @@ fn small_files(disk: &Disk, log: &Log, quorum: Option<&Quorum>, prediction: &mut
             _ if log.name.topic == names::METADATA_TOPIC => {
                 finding.advise("Move the file away.").move_away();
             }
-            names::PARTITION_METADATA => advise_topic_id(log, quorum, finding),
+            names::PARTITION_METADATA => advise_topic_id(node, log, quorum, finding),
             name if name == names::LEADER_EPOCHS || SegmentFile::parse(name).is_some() => {
                 advise_reindex(log, finding);
             }
+            _ if holds_batches(path) => {
+                finding.advise(
+                    "The file has record batches. If it is a segment that was renamed, give it its name back. If it is a \
+                     copy, keep it outside of the data directory. `topicfs manifest` shows its offsets.",
+                );
+            }
             _ => {
-                finding
-                    .advise("If it belongs to a segment, restore its name. Otherwise move it away.")
-                    .move_away();
+                finding.advise("It is no segment. Move it away.").move_away();
             }
         }
     }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 
 use crate::format::names::{self, Kind};
+use crate::format::uuid::Uuid;
 use crate::inspect::verify::start::finding::{Effect, Prediction};
 use crate::inspect::verify::start::identity::own_id;
 use crate::inspect::verify::start::node::{Disk, Log, Node};
-use crate::inspect::verify::start::quorum::{Assignment, Quorum};
+use crate::inspect::verify::start::quorum::Quorum;
 use crate::storage::files;
 use crate::units::printable::{counted, quoted};
 use crate::units::{Offset, TopicPartition};
@@ -86,7 +87,7 @@ fn assigned<'a>(
             continue;
         }
         if let Some((disk, future)) = futures.get(&name) {
-            lone_future(disk, future, assignment, own, prediction);
+            lone_future(node, disk, future, assignment.directory_on(own), prediction);
             continue;
         }
         let directory = assignment.directory_on(own);
@@ -118,17 +119,26 @@ fn futures<'a>(node: &'a Node<'_>) -> HashMap<&'a TopicPartition, (&'a Disk, &'a
 
 /// A broker serves the copy of a move between disks only if the metadata has its directory. Otherwise it creates an empty
 /// partition, and cuts the copy to match.
-fn lone_future(disk: &Disk, future: &Log, assignment: &Assignment, own: i32, prediction: &mut Prediction) {
-    let (effect, fate) = if disk.id().is_some() && disk.id() == assignment.directory_on(own) {
+fn lone_future(
+    node: &Node<'_>,
+    disk: &Disk,
+    future: &Log,
+    assigned: Option<Uuid>,
+    prediction: &mut Prediction,
+) {
+    let (effect, fate) = if disk.id().is_some() && disk.id() == assigned {
         (Effect::Doubt, "serves this copy, which may lack the newest records")
     } else {
         (Effect::loss_of([future]), "empties this copy too")
     };
     let current = disk.path.join(future.name.to_string());
-    prediction
+    let finding = prediction
         .add(&future.path, effect, format!("{} is missing, and the broker {fate}", future.name))
-        .advise(format!("{LOOK_FOR_DISKS} If the partition is gone, rename the copy to take its place."))
-        .run(format!("mv -iT {} {}", quoted(&future.path), quoted(current)));
+        .advise(format!("{LOOK_FOR_DISKS} If the partition is gone, rename the copy to take its place."));
+    // Otherwise the partition may be on a disk that isn't mounted.
+    if assigned.is_some() && node.data_disks().any(|disk| disk.id() == assigned) {
+        finding.run(format!("mv -iT {} {}", quoted(&future.path), quoted(current)));
+    }
 }
 
 fn report(

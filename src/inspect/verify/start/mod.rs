@@ -37,8 +37,7 @@ use crate::format::batch::Limits;
 use crate::log::problem::{Kind, Problem};
 use crate::units::Offset;
 pub(crate) use evidence::Evidence;
-use finding::Finding;
-pub(crate) use finding::{Effect, Prediction, Verdict};
+pub(crate) use finding::{Effect, Finding, Prediction, Verdict};
 pub(crate) use node::Config;
 use node::{Disk, Node};
 use quorum::Quorum;
@@ -59,6 +58,14 @@ pub(crate) fn predict(config: &Config, evidence: &Evidence, limits: Limits) -> P
     second
 }
 
+/// Returns what stops a node and shows without a look into its segments; `None` if nothing does. A running node changes its files.
+pub(crate) fn foresee(config: &Config, limits: Limits) -> Option<Prediction> {
+    let node = Some(Node::list(config)).filter(|node| !node.is_running)?;
+    let mut prediction = examine(&node, &Evidence::default(), limits);
+    prediction.findings.retain(|finding| finding.effect == Effect::Refusal);
+    (!prediction.findings.is_empty()).then_some(prediction)
+}
+
 fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
     let mut prediction = Prediction::default();
     let quorum = Quorum::read(node, limits, &mut prediction);
@@ -67,7 +74,9 @@ fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
     layout::check(node, &mut prediction);
     // With wrong ids or a misplaced metadata log, every partition would look stray.
     let settled = quorum.as_ref().filter(|_| identity::is_settled(node));
+    let settled = settled.filter(|quorum| !identity::check_former_id(node, quorum, &mut prediction));
     if let Some(quorum) = settled {
+        settings::check_topics(node, quorum, &mut prediction);
         replicas::check(node, quorum, &mut prediction);
     }
     missing::check(node, settled, &mut prediction);
@@ -90,22 +99,34 @@ fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
             .unknown("Whether the first segments of a log were deleted by hand. That looks like retention.");
     }
     prediction
-        .unknown("Other settings, overrides on the command line, ports, memory and the limit of open files.");
+        .unknown("Other settings, listeners and other voters, overrides on the command line, memory and the limit of open files.");
     prediction.conclude(node)
 }
 
-/// Returns a line of the report for each finding whose file has none yet.
-pub(crate) fn problems(prediction: &Prediction, evidence: &Evidence) -> Vec<Problem> {
-    let kind = |finding: &Finding| if finding.effect == Effect::Risk { Kind::Remark } else { Kind::Metadata };
-    let lines = prediction
-        .findings
-        .iter()
-        .map(|finding| Problem::of_file(&finding.file, kind(finding), &finding.cause));
+/// Returns a line of the report for each finding whose file has none yet. With `are_grouped`, a group of findings has one line.
+pub(crate) fn problems(prediction: &Prediction, evidence: &Evidence, are_grouped: bool) -> Vec<Problem> {
+    let groups = match are_grouped {
+        true => prediction.groups(),
+        false => prediction.findings.iter().map(|finding| vec![finding]).collect(),
+    };
+    let line = |group: Vec<&Finding>| {
+        let kind = if group[0].effect == Effect::Risk { Kind::Remark } else { Kind::Metadata };
+        Problem::of_file(&group[0].file, kind, cause_of(&group))
+    };
+    let lines = groups.into_iter().map(line);
     lines.chain(prediction.unread.clone()).filter(|line| evidence.of(&line.file).is_empty()).collect()
 }
 
-/// Compares data directories without a configuration. They may be partial copies, so the findings are only notes.
-pub(crate) fn notes<'a>(directories: impl Iterator<Item = &'a Path>, limits: Limits) -> Vec<Problem> {
+/// Returns the cause of a group's first finding, and the number of the others.
+pub(crate) fn cause_of(group: &[&Finding]) -> String {
+    match group.len() - 1 {
+        0 => group[0].cause.clone(),
+        more => format!("{} (and {more} more like it)", group[0].cause),
+    }
+}
+
+/// Returns the nodes whose data directories these are, without their configurations.
+pub(crate) fn guessed_nodes<'a>(directories: impl Iterator<Item = &'a Path>) -> Vec<Config> {
     let mut nodes: BTreeMap<_, Vec<PathBuf>> = BTreeMap::new();
     let mut seen = HashSet::new();
     for directory in directories.filter(|directory| directory.is_dir()) {
@@ -116,10 +137,23 @@ pub(crate) fn notes<'a>(directories: impl Iterator<Item = &'a Path>, limits: Lim
             nodes.entry((meta.cluster_id, meta.node_id)).or_default().push(directory.to_owned());
         }
     }
+    nodes.into_iter().map(|((_, id), directories)| Config::guessed(id, directories)).collect()
+}
+
+/// Returns the remedies for the corrupt segments of a guessed node.
+pub(crate) fn repairs(config: &Config, evidence: &Evidence, limits: Limits) -> Prediction {
+    let (node, mut prediction) = (Node::list(config), Prediction::default());
+    let quorum = Quorum::read(&node, limits, &mut Prediction::default());
+    node.current_logs()
+        .for_each(|log| segments::stuck_consumers(log, quorum.as_ref(), evidence, &mut prediction));
+    prediction
+}
+
+/// Compares the data directories of guessed nodes. They may be partial copies, so the findings are only notes.
+pub(crate) fn notes(nodes: &[Config], limits: Limits) -> Vec<Problem> {
     let mut prediction = Prediction::default();
-    for ((_, id), directories) in nodes {
-        let config = Config::guessed(id, directories);
-        let node = Node::list(&config);
+    for config in nodes {
+        let node = Node::list(config);
         if node.is_running || node.current_logs().next().is_none() {
             continue;
         }

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::format::names::{self, FileState, FileType, Kind, PartitionDir, SegmentFile};
+use crate::format::batch::Limits;
+use crate::format::names::{self, FileState, FileType, Kind, PackedSegment, PartitionDir, SegmentFile};
 use crate::format::partition_metadata;
 use crate::format::properties::{MetaProperties, Properties};
 use crate::format::uuid::Uuid;
 use crate::inspect::verify::small;
+use crate::log::batches::heads::begins_with_batch;
 use crate::log::problem::Problem;
-use crate::log::source::spec::{data_directories_of, properties_of};
-use crate::storage::files::{self, name_of, real};
+use crate::log::source::spec::{data_directories_of, is_provided, properties_of};
+use crate::storage::files::{self, Stat, name_of, real};
 use crate::units::{Offset, TopicPartition};
 
 /// The settings of a `server.properties` that decide which files a node loads.
@@ -86,6 +88,10 @@ impl Config {
             config.metadata_directory = own.or_else(|| config.data_directories.first().cloned());
         }
         let is_complete = !config.is_broker || !config.data_directories.is_empty();
+        // The opening of the source says why it can't use such a file.
+        if config.data_directories.iter().any(|path| is_provided(&path.to_string_lossy())) {
+            return None;
+        }
         (is_complete && config.directories().into_iter().any(files::exists)).then_some(config)
     }
 
@@ -224,6 +230,15 @@ impl Log {
         matches!(self.kind, Kind::Current | Kind::Future { .. })
     }
 
+    /// Whether this log has each segment of another directory, with at least its size.
+    pub(super) fn covers(&self, other: &Path) -> bool {
+        entries(other, |_| true).iter().all(|path| match files::stat(&self.path.join(name_of(path))) {
+            _ if !holds_batches(path) => true,
+            Ok(own) => own.is_file() && files::stat(path).is_ok_and(|other| other.len() <= own.len()),
+            Err(_) => false,
+        })
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.segments.values().sum()
     }
@@ -239,6 +254,32 @@ impl Log {
 
 pub(super) fn metadata_log_in(directory: &Path) -> PathBuf {
     directory.join(format!("{}-0", names::METADATA_TOPIC))
+}
+
+/// Returns the first file or directory at or below `path` that is wanted. A volume is seldom nested deeper than this looks.
+pub(super) fn find_below(path: &Path, is_wanted: fn(&Path) -> bool) -> Option<PathBuf> {
+    const LEVELS: usize = 5;
+    let mut level = vec![path.to_owned()];
+    for _ in 0..LEVELS {
+        if let Some(found) = level.iter().find(|path| is_wanted(path)) {
+            return Some(found.clone());
+        }
+        level = level.iter().flat_map(|directory| entries(directory, |_| true)).collect();
+    }
+    None
+}
+
+/// Whether this is or contains a file of record batches, under any name.
+pub(super) fn holds_batches(path: &Path) -> bool {
+    let is_segment = |path: &Path| {
+        let has_name = SegmentFile::parse(name_of(path)).is_some_and(|file| file.file_type == FileType::Log);
+        let has_name = has_name || PackedSegment::parse(name_of(path)).is_some();
+        let has_batch = |(file, stat): (_, Stat)| {
+            has_name && stat.len() > 0 || begins_with_batch(&file, Limits::default())
+        };
+        files::is_file(path) && files::open_with_stat(path).is_ok_and(has_batch)
+    };
+    find_below(path, is_segment).is_some()
 }
 
 fn entries(directory: &Path, is_wanted: fn(&Path) -> bool) -> Vec<PathBuf> {

@@ -107,6 +107,18 @@ impl Quorum {
         })
     }
 
+    /// Returns the broker to which the metadata assigns partitions in a data directory.
+    pub(super) fn broker_with(&self, directory: Uuid) -> Option<i32> {
+        let current =
+            self.assignments.iter().filter(|((id, _), _)| self.topics.metadata().topic_name(*id).is_some());
+        let mut replicas = current.flat_map(|(_, one)| one.brokers.iter().zip(&one.directories));
+        replicas.find(|(_, id)| **id == directory && !is_reserved(directory)).map(|(broker, _)| *broker)
+    }
+
+    pub(super) fn config_of(&self, topic: &str, key: &str) -> Option<&str> {
+        self.topics.metadata().topic(topic)?.configs.get(key).map(String::as_str)
+    }
+
     fn has_only(&self, config: &Config) -> bool {
         let is_only = match (&self.voters[..], &config.list("controller.quorum.voters")[..]) {
             ([(id, _)], _) => Some(*id) == config.id,

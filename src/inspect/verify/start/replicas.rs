@@ -1,6 +1,9 @@
 //! Finds the partitions on a broker's disks that don't fit the metadata.
 
+use std::path::Path;
+
 use crate::format::names::{Kind, PARTITION_METADATA};
+use crate::inspect::salvage::plan::places_of;
 use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
 use crate::inspect::verify::start::identity::own_id;
 use crate::inspect::verify::start::node::{Log, Node, metadata_log_in};
@@ -24,7 +27,11 @@ pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Predictio
                 );
                 prediction
                     .add(&log.path, Effect::loss_of([log]), cause)
-                    .advise("That is normal after a reassignment. Otherwise take the directory to one of those brokers.");
+                    .advise(
+                        "A reassignment leaves such a partition, and its new brokers then have the records. But node.id may have \
+                         changed, or this may be another broker's disk. `kafka-topics.sh --describe` tells which: if the \
+                         partition has no leader, don't start this broker.",
+                    );
                 continue;
             }
             (None, None) if files::exists(&id_file) => continue,
@@ -38,7 +45,7 @@ pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Predictio
             (None, Some(id)) => format!("the metadata has a topic id other than {id} for this topic"),
         };
         let cause = format!("{cause}, so the broker sets it aside as -stray");
-        advise_topic_id(log, Some(quorum), prediction.add(&id_file, Effect::loss_of([log]), cause));
+        advise_topic_id(node, log, Some(quorum), prediction.add(&id_file, Effect::loss_of([log]), cause));
     }
     if !node.is_running {
         short_futures(node, quorum, own, prediction);
@@ -61,7 +68,7 @@ fn short_futures(node: &Node<'_>, quorum: &Quorum, own: i32, prediction: &mut Pr
             prediction
                 .add(&future.path, effect, format!("this smaller copy replaces {}", current.path.display()))
                 .advise("Move the copy out of the data directory.")
-                .move_away();
+                .move_records(&future.path, &future.name);
         }
     }
 }
@@ -97,27 +104,38 @@ pub(super) fn unknown_topics(node: &Node<'_>, quorum: &Quorum, prediction: &mut 
         return;
     }
     let cause = format!("the metadata {lacks}. The broker sets such partitions aside as -stray");
+    let saved = places_of(&node.config.data_directories, Path::new("SAFE/records"));
+    let saved = Vec::from_iter(saved.iter().map(|path| path.to_string_lossy())).join(",");
     prediction
         .add(&metadata_log_in(&disk.path), Effect::loss_of(logs), cause)
-        .advise(
+        .advise(format!(
             "Unless you have deleted these topics, don't start the broker. Check metadata.log.dir, or restore the \
              metadata log and meta.properties from a backup. The disk of a ZooKeeper broker needs a migration. If the \
-             metadata is gone, save the records. Then start the broker, and load each topic from the saved data directories \
-             with `topicfs copy --create -o retention.ms=-1 DIR,DIR TOPIC kafka://HOST:PORT`.",
-        )
+             metadata is gone, save the records. Then start the broker, and load the topics and their consumer groups with \
+             `topicfs restore {} kafka://HOST:PORT --execute`.",
+            quoted(saved)
+        ))
         .run(format!("topicfs salvage -o SAFE/records {}", quoted(&node.config.path)));
 }
 
-pub(super) fn advise_topic_id(log: &Log, quorum: Option<&Quorum>, finding: &mut Finding) {
-    let Some(id) = quorum.and_then(|quorum| quorum.topic_id(&log.name.topic)) else {
-        finding.advise("Copy partition.metadata from another partition or replica of the topic.");
-        return;
-    };
-    finding
-        .advise(
-            "If the records are those of a deleted topic or of another cluster, move the partition out of the data \
-             directory. If they belong to today's topic, save them and write its id.",
-        )
-        .run(format!("cp -ai {} SAFE/", quoted(&log.path)))
-        .write(&log.path.join(PARTITION_METADATA), &["version: 0".to_owned(), format!("topic_id: {id}")]);
+/// Another valid id, or a second copy of the partition, shows that the files may be those of an earlier topic.
+pub(super) fn advise_topic_id(node: &Node<'_>, log: &Log, quorum: Option<&Quorum>, finding: &mut Finding) {
+    let is_only_copy = node.current_logs().filter(|other| other.name == log.name).count() == 1;
+    match quorum.and_then(|quorum| quorum.topic_id(&log.name.topic)) {
+        Some(id) if is_only_copy && log.topic_id.is_none() => {
+            let lines = ["version: 0".to_owned(), format!("topic_id: {id}")];
+            finding.advise("Write the topic's id again.").write(&log.path.join(PARTITION_METADATA), &lines);
+        }
+        None if is_only_copy => {
+            finding.advise("Copy partition.metadata from another partition or replica of the topic.");
+        }
+        _ => {
+            finding.advise(
+                "The files may be those of a deleted topic of this name, of another cluster, or of an older snapshot of the \
+                 disk. Then keep the directory outside of the data directories, from where `topicfs copy` can load its \
+                 records. If only the id is wrong, copy partition.metadata from another partition of the topic. The times \
+                 in `topicfs manifest` tell which.",
+            );
+        }
+    }
 }

@@ -1,11 +1,11 @@
 //! Finds the segments at which a broker's log loader fails, and the records that it cuts off or ignores.
 
 use crate::format::index::{OFFSET_ENTRY_LEN, OffsetIndex};
-use crate::format::names::{self, FileType, Kind as DirKind, PackedSegment, Packing};
+use crate::format::names::{self, FileType, Kind as DirKind, PackedSegment, Packing, SegmentFile};
 use crate::inspect::verify::start::evidence::{Evidence, read};
-use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
+use crate::inspect::verify::start::finding::{Effect, Finding, Prediction, in_safe};
 use crate::inspect::verify::start::node::Log;
-use crate::inspect::verify::start::quorum::FETCH_AGAIN;
+use crate::inspect::verify::start::quorum::{FETCH_AGAIN, Quorum};
 use crate::log::problem::{Kind, Problem};
 use crate::storage::files::{self, directory_of, name_of, read_full};
 use crate::units::Offset;
@@ -17,13 +17,39 @@ const MIN_BATCH_BYTES: i32 = 14;
 const ODD: [Kind; 3] = [Kind::Misplaced, Kind::Overlap, Kind::BadRecords];
 
 /// `point` is the recovery point after an unclean shutdown.
-pub(super) fn check(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &mut Prediction) {
-    packed_segments(log, prediction);
+pub(super) fn check(
+    log: &Log,
+    point: Option<Offset>,
+    quorum: Option<&Quorum>,
+    evidence: &Evidence,
+    prediction: &mut Prediction,
+) {
+    packed_segments(log, evidence, prediction);
     let swaps = log.files.iter().filter(|path| name_of(path).ends_with(".log.swap"));
     for problem in swaps.filter_map(|path| evidence.of(path).first()) {
-        advise_salvage(log, doubt(problem, prediction));
+        advise_swap(log, doubt(problem, prediction));
     }
-    recovery(log, point, evidence, prediction);
+    recovery(log, point, quorum, evidence, prediction);
+}
+
+/// Reports corrupt bytes that the broker doesn't read at its start.
+pub(super) fn stuck_consumers(
+    log: &Log,
+    quorum: Option<&Quorum>,
+    evidence: &Evidence,
+    prediction: &mut Prediction,
+) {
+    let active = log.segments.keys().next_back().map(|base| log.file(*base, FileType::Log));
+    let is_corrupt = |problem: &&Problem| match problem.kind {
+        Kind::Damaged | Kind::UnknownFormat | Kind::Misplaced | Kind::BadRecords => true,
+        Kind::TornTail | Kind::Zeros => active.as_deref().map(name_of) != Some(name_of(&problem.file)),
+        _ => false,
+    };
+    let mut problems = log.segments.keys().flat_map(|base| evidence.of(&log.file(*base, FileType::Log)));
+    if let Some(problem) = problems.find(is_corrupt) {
+        let cause = format!("consumers stop at the corrupt bytes at position {}", problem.position);
+        advise_repair(log, quorum, prediction.add(&problem.file, Effect::Risk, cause));
+    }
 }
 
 /// Whether other files show records after the log's end. After a clean shutdown, [`active_segment`] judges the last index.
@@ -63,9 +89,18 @@ pub(super) fn lost_end(witness: &str, log: &Log, prediction: &mut Prediction) {
 }
 
 /// Reports `.log.gz` and `.log.zst` files, which a broker ignores.
-fn packed_segments(log: &Log, prediction: &mut Prediction) {
+fn packed_segments(log: &Log, evidence: &Evidence, prediction: &mut Prediction) {
     let packed = log.files.iter().filter_map(|path| Some((path, PackedSegment::parse(name_of(path))?)));
-    let packed = Vec::from_iter(packed.filter(|(_, name)| !log.segments.contains_key(&name.base)));
+    let (copies, packed): (Vec<_>, Vec<_>) =
+        packed.partition(|(_, name)| log.segments.contains_key(&name.base));
+    for (path, name) in copies {
+        let is_longer = files::stat(path).is_ok_and(|stat| stat.len() > log.segments[&name.base]);
+        if is_longer || !evidence.of(&log.file(name.base, FileType::Log)).is_empty() {
+            prediction
+                .add(path, Effect::Doubt, "the broker ignores this file, and its uncompressed copy is shorter or has a problem")
+                .advise("An interrupted decompression leaves such a copy. Compare the two with `topicfs manifest`, and keep the whole one.");
+        }
+    }
     if packed.is_empty() {
         return;
     }
@@ -81,7 +116,13 @@ fn packed_segments(log: &Log, prediction: &mut Prediction) {
 }
 
 /// Finds the valid batches that log recovery deletes.
-fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &mut Prediction) {
+fn recovery(
+    log: &Log,
+    point: Option<Offset>,
+    quorum: Option<&Quorum>,
+    evidence: &Evidence,
+    prediction: &mut Prediction,
+) {
     let first = point.map(|point| log.segments.range(..=point).next_back().map_or(point, |(base, _)| *base));
     for (base, len) in &log.segments {
         let path = log.file(*base, FileType::Log);
@@ -101,7 +142,7 @@ fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &
                 .run(format!("mv -i {} {}", quoted(&path), quoted(log.file(offset, FileType::Log))));
         }
         if let Some(problem) = evidence.of(&path).iter().find(|problem| ODD.contains(&problem.kind)) {
-            return advise_salvage(log, doubt(problem, prediction));
+            return advise_repair(log, quorum, doubt(problem, prediction));
         }
         let is_cut = |problem: &&Problem| {
             matches!(problem.kind, Kind::Damaged | Kind::UnknownFormat | Kind::TornTail | Kind::Zeros)
@@ -116,8 +157,9 @@ fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &
                 "log recovery truncates at position {}, and deletes the valid batches after it",
                 cut.position
             );
-            advise_salvage(
+            advise_repair(
                 log,
+                quorum,
                 prediction.add(&path, Effect::Loss(vec![(log.name.clone(), Some(lost))]), cause),
             );
             return;
@@ -136,7 +178,12 @@ fn doubt<'a>(problem: &Problem, prediction: &'a mut Prediction) -> &'a mut Findi
 }
 
 /// After a clean shutdown, a broker finds the log's end by following the lengths of batches from the last index entry.
-pub(super) fn active_segment(log: &Log, evidence: &Evidence, prediction: &mut Prediction) -> Option<()> {
+pub(super) fn active_segment(
+    log: &Log,
+    quorum: Option<&Quorum>,
+    evidence: &Evidence,
+    prediction: &mut Prediction,
+) -> Option<()> {
     let (&base, &len) = log.segments.last_key_value().filter(|(_, len)| **len > 0)?;
     let (path, index) = (log.file(base, FileType::Log), log.file(base, FileType::OffsetIndex));
     // Zeros at the end of a directory that is not in use are only a note, so the evidence lacks them.
@@ -174,15 +221,7 @@ pub(super) fn active_segment(log: &Log, evidence: &Evidence, prediction: &mut Pr
     match evidence.of(&path) {
         _ if log.kind != DirKind::Current => advise_leftover(log, finding),
         [] | [Problem { kind: Kind::LostEnd, .. }] => advise_reindex(log, finding),
-        [Problem { kind: Kind::Zeros | Kind::TornTail, .. }] => {
-            let command = format!(
-                "topicfs recover --quarantine SAFE/cut-{} {}",
-                quoted(name_of(&log.path)),
-                quoted(directory_of(&log.path))
-            );
-            finding.advise("Cut off the invalid end.").run(command);
-        }
-        _ => advise_salvage(log, finding),
+        _ => advise_repair(log, quorum, finding),
     }
     Some(())
 }
@@ -190,22 +229,54 @@ pub(super) fn active_segment(log: &Log, evidence: &Evidence, prediction: &mut Pr
 pub(super) fn advise_leftover(log: &Log, finding: &mut Finding) {
     finding
         .advise("The broker loads this directory, but doesn't serve it. Move it away.")
-        .run(format!("mv -i {} SAFE/", quoted(&log.path)));
+        .move_records(&log.path, &log.name);
 }
 
 pub(super) fn advise_reindex(log: &Log, finding: &mut Finding) {
-    let partition = quoted(format!("{}/{}", log.name.topic, log.name.partition));
-    let command = format!("topicfs reindex {} {partition}", quoted(directory_of(&log.path)));
+    let command = format!("topicfs reindex {} {}", quoted(directory_of(&log.path)), argument(log));
     finding.advise("Rebuild the partition's indexes and leader epochs from its segments.").run(command);
 }
 
-fn advise_salvage(log: &Log, finding: &mut Finding) {
-    let (old, name) = (quoted(&log.path), quoted(name_of(&log.path)));
+/// A repaired replica never fetches the offsets that it lacks, and may become the leader. So the other replicas come first.
+fn advise_repair(log: &Log, quorum: Option<&Quorum>, finding: &mut Finding) {
+    const FETCH: &str =
+        "move this partition out of the data directory, and the broker fetches all records again";
+    let replicas =
+        quorum.and_then(|quorum| quorum.assignment_by_name(&log.name)).map(|one| one.brokers.len());
+    if replicas > Some(1) {
+        finding.advise(format!(
+            "Another replica probably has these records. If one is in sync and `topicfs verify` finds it sound, {FETCH}. \
+             Otherwise `topicfs recover --repair` keeps the valid batches."
+        ));
+        return;
+    }
+    let first_step =
+        if replicas.is_none() { format!("If another replica is in sync, {FETCH}. ") } else { String::new() };
+    finding.advise(format!(
+        "{first_step}A repair replaces the corrupt segments by their valid batches, and saves the originals. If the disk is \
+         failing, copy it with `topicfs salvage` instead."
+    ));
+    let (quarantine, directory) =
+        (quoted(in_safe(&log.path).join("corrupt")), quoted(directory_of(&log.path)));
+    finding.run(format!("topicfs recover --repair {} --quarantine {quarantine} {directory}", argument(log)));
+}
+
+/// A broker removes the old segments in ascending order. So if the first one is there, all are.
+fn advise_swap(log: &Log, finding: &mut Finding) {
+    let base = SegmentFile::parse(name_of(&finding.file)).map(|file| file.base);
+    let Some(base) = base.filter(|base| log.segments.contains_key(base)) else {
+        finding.advise(
+            "A compaction has begun to replace segments. `topicfs recover --dry-run` shows what can be kept.",
+        );
+        return;
+    };
+    let (swaps, safe) =
+        (quoted(log.path.join(format!("{:020}", base.0))), quoted(in_safe(&log.path).join("")));
     finding
-        .advise(
-            "If another replica is in sync, move the partition away, and the broker fetches it again. Otherwise \
-             replace it with a copy of its valid batches.",
-        )
-        .run(format!("topicfs salvage -o SAFE/new-{name} {old}"))
-        .run(format!("mv -i {old} SAFE/ && mv SAFE/new-{name}/{name} {old}"));
+        .advise("The segments that this file was to replace still have its records. Move it away, with its indexes.")
+        .run(format!("mkdir -p {safe} && mv -i {swaps}.*.swap {safe}"));
+}
+
+fn argument(log: &Log) -> String {
+    quoted(format!("{}/{}", log.name.topic, log.name.partition))
 }

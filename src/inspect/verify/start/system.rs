@@ -25,6 +25,13 @@ const MAX_MAP_COUNT: &str = "/proc/sys/vm/max_map_count";
 pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
     let user = user_of(node);
     prediction.unknown(format!("The broker's user and groups. The owners of the files suggest user {user}, who is assumed to be in all their groups."));
+    let own = rustix::process::geteuid().as_raw();
+    if own != user {
+        prediction.advice.push(format!(
+            "The files belong to user {user}, and you are user {own}. Run verify and its commands as the broker's user. Only if \
+             the broker's uid has changed, give it the files with chown."
+        ));
+    }
     for disk in node.disks.iter().take(if node.config.is_broker { usize::MAX } else { 1 }) {
         if user != ROOT {
             permissions(disk, user, prediction);
@@ -75,11 +82,12 @@ fn permissions(disk: &Disk, user: u32, prediction: &mut Prediction) {
         0 => String::new(),
         count => format!(", and lacks permissions for {count} more"),
     };
-    let directory = quoted(disk.path.join(""));
     prediction
         .add(&first, Effect::offline(disk), format!("user {user} may not {verb} this{more}"))
-        .advise("If the broker runs as this user, make it the owner of the files.")
-        .run(format!("chown -R {user} {directory} && chmod -R u+rwX {directory}"));
+        .advise(
+            "If the broker runs as this user, give it the files with chown and chmod. A start with sudo leaves files of root. \
+             If it runs as another user, its uid has changed, and that user needs all files.",
+        );
 }
 
 /// A broker opens all segments and indexes for writing, and insists on reading every other file.

@@ -122,7 +122,7 @@ pub enum RecoveryError {
 pub enum OpenError {
     /// Recovery would cut bytes that may still be useful.
     #[error(
-        "{cut}; `topicfs recover --quarantine DIR SOURCE` truncates the log and saves the removed bytes in DIR"
+        "{cut}; `topicfs recover --quarantine DIR SOURCE` truncates the log and saves the removed bytes in DIR. With `--repair TOPIC/N`, it keeps the valid batches, and also mends flushed segments"
     )]
     NeedsRecovery {
         /// Describes the first of these cuts.

@@ -210,16 +210,7 @@ fn check(
     let segments = segments_of(directory, name, input.limits)?;
     let last = segments.iter().rev().find(|segment| segment.base <= to);
     let from = last.map_or(Offset(0), |last| last.base).min(input.recovery_point);
-    let plan = Plan::new(directory, name, &RecoveryInput { recovery_point: from, ..*input })?;
-    let corrupt = Vec::from_iter(plan.cuts.iter().filter(|cut| !cut.is_expected()));
-    let Some(first) = corrupt.first() else { return Ok(plan) };
-    // If recovery finds corruption by itself, the user has to delete nothing.
-    Plan::with_end(directory, name, input)?.without_loss()?;
-    let indexes = corrupt.iter().map(|cut| cut.path.with_extension("index").display().to_string());
-    let indexes = Vec::from_iter(indexes).join(" ");
-    let cut =
-        format!("{first}; recovery skips flushed segments that have an index, so first delete {indexes}");
-    Err(OpenError::NeedsRecovery { cut })
+    Plan::new(directory, name, &RecoveryInput { recovery_point: from, ..*input })?.without_loss()
 }
 
 impl Cut {

@@ -1,0 +1,113 @@
+//! `topicfs recover --repair`: replaces corrupt segments by their valid batches.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context as _, ensure};
+use serde_json::json;
+
+use super::args::RecoverArgs;
+use super::own::{self, Configs};
+use super::reindex::{bytes_of, selected_partitions, sizes};
+use super::report::print_json_of;
+use super::status::FOUND_WRONG;
+use crate::log::source;
+use crate::threads::progress::{Step, Total};
+use crate::units::TopicPartition;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::written_down::Checkpoints;
+use crate::write::upkeep::repair::{Loss, Repair};
+
+/// Repairs the partitions that `names` select. The others stay as they are, even after an unclean shutdown.
+pub(super) fn run(args: &RecoverArgs, names: &[String]) -> anyhow::Result<ExitCode> {
+    own::ignore_fatal_signals();
+    let (source, config) = args.options.load_for(&args.source)?;
+    ensure!(
+        args.dry_run || args.quarantine.is_some(),
+        "--repair needs --quarantine DIR, which keeps the corrupt segments"
+    );
+    let directories =
+        if args.dry_run { own::check_lock(&source)? } else { source::data_directories(&source)? };
+    if let Some(quarantine) = &args.quarantine {
+        own::check_empty_directory("quarantine", quarantine, &directories)?;
+    }
+    let owned = if args.dry_run { Vec::new() } else { own::lock(&source, &config)? };
+    let selected = selected_partitions(directories.iter().map(PathBuf::as_path), &source, names)?;
+    let (configs, limits) = (Configs::new(&source, &config), config.options.of_source().limits);
+    let step =
+        Step::begin("repairing", Total::Bytes(bytes_of(selected.iter().flatten().map(|(_, path)| &**path))));
+    let mut code = ExitCode::SUCCESS;
+    for (index, partitions) in selected.iter().enumerate() {
+        let checkpoints = Checkpoints::read(&directories[index]);
+        // The copy of a move between disks would keep the hole, even if its original has the records.
+        for (name, path) in partitions.iter().filter(|(name, path)| path.ends_with(name.to_string())) {
+            let repair = Repair::plan(name, path, &checkpoints, limits, &|bytes| step.advance(bytes))?;
+            if !repair.losses.is_empty() {
+                warn_of_replicas(&configs, name);
+            }
+            if let Some((directory, quarantine)) = owned.get(index).zip(args.quarantine.as_deref()) {
+                if !quarantine.is_dir() {
+                    own::create_empty_directory("quarantine", quarantine, &directories)?;
+                }
+                let done = directory.repair_segments(&repair, quarantine, sizes(&configs, name));
+                done.with_context(|| format!("repairing {name}"))?;
+            }
+            print(args, name, &repair.losses);
+            if repair.losses.iter().any(|loss| !loss.open_transactions.is_empty()) {
+                code = ExitCode::from(FOUND_WRONG);
+            }
+        }
+    }
+    owned.iter().try_for_each(OwnedDirectory::close)?;
+    Ok(code)
+}
+
+fn warn_of_replicas(configs: &Configs<'_>, name: &TopicPartition) {
+    if let Some(replicas @ 2..) = configs.cluster.now().replicas(&name.topic, name.partition) {
+        eprintln!(
+            "topicfs: {name} has {replicas} replicas, and another one probably has these records. If it does, move this \
+             partition out of the data directory, and the broker fetches all records again. It never fetches offsets that a \
+             repair has left out"
+        );
+    }
+}
+
+fn print(args: &RecoverArgs, name: &TopicPartition, losses: &[Loss]) {
+    if args.report.json {
+        let losses = losses.iter().map(|loss| {
+            let open = loss
+                .open_transactions
+                .iter()
+                .map(|(first, id)| json!({"first_offset": first, "producer_id": id}));
+            json!({
+                "file": loss.file.to_string_lossy(),
+                "position": loss.position.0,
+                "bytes": loss.bytes,
+                "cause": loss.cause,
+                "start_offset": loss.offsets.start,
+                "end_offset": loss.offsets.end,
+                "open_transactions": Vec::from_iter(open),
+            })
+        });
+        return print_json_of(name, json!({"executed": !args.dry_run, "losses": Vec::from_iter(losses)}));
+    }
+    match args.quarantine.as_deref().filter(|_| !args.dry_run).map(Path::display) {
+        _ if losses.is_empty() => println!("{name}: no corrupt segment"),
+        Some(quarantine) => println!("{name}: repaired; the original segments are in {quarantine}"),
+        None => println!("{name}: would be repaired"),
+    }
+    for Loss { file, position, bytes, cause, offsets, open_transactions } in losses {
+        let lost = match offsets.is_empty() {
+            true => "no known offsets".to_owned(),
+            false => format!("offsets {} to {}", offsets.start, offsets.end.plus(-1)),
+        };
+        println!("  lost: {lost}: {bytes} bytes at position {position} of {} ({cause})", file.display());
+        for (first, producer) in open_transactions {
+            println!(
+                "  in doubt: the transaction of producer {} from offset {first} on. If its marker is lost, the producer's \
+                 next marker commits or aborts it",
+                producer.0
+            );
+        }
+    }
+}
