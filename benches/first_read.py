@@ -108,7 +108,8 @@ def measure_values(directory: Path, topic: str, rounds: int) -> None:
         "mount of the cluster": lambda: in_mount(SOURCE),
     }
     if OLD:
-        jobs |= {f"old, {name}": functools.partial(piped, OLD, "cat", source, topic) for name, source in [("directory", data), ("backup", backup), ("cluster", SOURCE)]}
+        sources = {"directory": str(data), "backup": str(backup), "cluster": SOURCE}
+        jobs |= {f"old, {name}": functools.partial(piped, OLD, "cat", source, topic) for name, source in sources.items()}
     if len(set(compare(topic, jobs, rounds))) > 1:
         sys.exit(f"{topic}: the outputs differ")
 
