@@ -193,7 +193,8 @@ pub const OUTCOMES: &[Outcome] = &[
     example("recover --dry-run", "printed 'would be cut: data/orders-0/'")
         .after("corrupt data; rm data/.kafka_cleanshutdown data/recovery-point-offset-checkpoint").ends(End::Status(1)),
     example("recover --quarantine", "test -s /var/tmp/cut/orders-0/*.cut-at-*"),
-    example("recover --repair", "printed 'lost: offsets' && test -s /var/tmp/corrupt/orders-0/*.log").after("corrupt data"),
+    example("recover --repair", "printed 'lost: offsets' && test -s /var/tmp/corrupt/orders-0/*.log")
+        .after("printf XXXX | dd of=data/orders-0/00000000000000000000.log bs=1 seek=50000 conv=notrunc status=none"),
     example("reindex --dry-run", "printed 'would be rebuilt: data/orders-0/' && ! ls data/orders-0/*.index").after("rm data/orders-0/*.index"),
     example("reindex --into", "test -s indexes/orders-0/00000000000000000000.index"),
     example("topicfs reindex", "printed 'data/orders-0/00000000000000000000.index'"),

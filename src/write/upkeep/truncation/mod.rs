@@ -210,7 +210,12 @@ fn check(
     let segments = segments_of(directory, name, input.limits)?;
     let last = segments.iter().rev().find(|segment| segment.base <= to);
     let from = last.map_or(Offset(0), |last| last.base).min(input.recovery_point);
-    Plan::new(directory, name, &RecoveryInput { recovery_point: from, ..*input })?.without_loss()
+    let plan = Plan::new(directory, name, &RecoveryInput { recovery_point: from, ..*input })?;
+    if plan.needs_quarantine() {
+        // The real command checks the log's end first, and a dry run must give the same message.
+        Plan::with_end(directory, name, input)?.without_loss()?;
+    }
+    plan.without_loss()
 }
 
 impl Cut {
