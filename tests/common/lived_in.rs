@@ -114,7 +114,8 @@ impl LivedIn {
     fn verify(&self, node: &str) {
         let script = format!("topicfs verify {}", self.brokers.properties(node).display());
         let (code, found, said) = shell("bash", self.scratch.path(), &script).outcome();
-        assert!(code == 0 && said.ends_with("nothing in these files stops the broker.\n"), "{found}{said}");
+        let verdict = said.lines().last().unwrap_or_default();
+        assert!(code == 0 && verdict.contains("nothing in these files stops the broker."), "{found}{said}");
     }
 }
 

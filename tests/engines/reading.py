@@ -121,7 +121,7 @@ class Reading(unittest.TestCase):
         for name, count in ENGINES.items():
             with self.subTest(name):
                 self.assertEqual(count(topicfs.read("data", "sensors", decode=True)), 6048)
-                with self.assertRaisesRegex(ENGINE_ERRORS, r"topicfs: damaged/sensors-0/0+\.log, \d+ bytes at position"):
+                with self.assertRaisesRegex(ENGINE_ERRORS, r"file=damaged/sensors-0/0+\.log position=\d+ len=\d+"):
                     count(topicfs.read("damaged", "sensors"))
         with self.assertWarnsRegex(topicfs.TopicfsWarning, "sensors-0"):
             self.assertLess(topicfs.read("damaged", "sensors", options={"on_damage": "skip"}).read_all().num_rows, 6048)

@@ -32,7 +32,7 @@ pub(super) fn losses(copied: &[&Partition], reports: &[PartitionReport]) -> Vec<
         (!names.is_empty()).then(|| OmittedFile { path: directory.to_owned(), name: None, cause, weight })
     };
     let rescue = "a broker sets these partitions aside as stray. Keep the source, start the cluster, add any missing partitions, and load each of these: \
-                  topicfs copy --create -o retention.ms=-1 SOURCE TOPIC kafka://HOST:PORT. If all topics are lost, one `topicfs restore` loads them with their groups";
+                  topicfs copy --create -o retention.ms=-1 SOURCE TOPIC kafka://HOST:PORT";
     let caution =
         "older ones apply, whose retention may delete records. Keep the source until you have set them again";
     line("partitions", unknown, rescue)
