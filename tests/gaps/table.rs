@@ -106,7 +106,9 @@ fn healthy_oddities_raise_no_alarm() {
         let directory = data(&change);
         for (reader, _) in READERS {
             let Some(answer) = source(&directory, "d").read(reader, "error") else { continue };
-            let is_silent = answer.status == 0 && answer.messages.is_empty();
+            // A search names the deleted segments that it leaves out, which is no alarm.
+            let is_note = |message: &String| message.contains(".log.deleted: not searched");
+            let is_silent = answer.status == 0 && answer.messages.iter().all(is_note);
             assert!(is_silent && answer.lines.len() == count, "{change}: {reader}: {answer:#?}");
         }
     }

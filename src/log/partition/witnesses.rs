@@ -35,6 +35,8 @@ impl Witnesses {
                     Some(TieredFile { base, .. }) => found.lone_indexes.extend([base]),
                     None => match PackedSegment::parse(files::name_of(&path)) {
                         Some(log) => explained.extend([log.base]),
+                        // macOS saves a file's attributes under such a name.
+                        None if files::name_of(&path).starts_with("._") => {}
                         None if files::name_of(&path).contains(".log") => found.unread_logs.push(path),
                         None => {}
                     },
