@@ -1,7 +1,7 @@
 //! The result of a prediction: causes, their effects on the start, and their remedies.
 //!
 //! People run the commands without judgement, so a finding has one only if a single cause explains the files. No command deletes
-//! records. What it moves away goes into `SAFE`, at the same path as before.
+//! records. A moved file or directory keeps its path below `SAFE`.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::mem::discriminant;
