@@ -76,7 +76,7 @@ fn cut_within(segment: &Segment, wanted: &Range<Offset>, from: Position, bytes: 
     if !segment.is_local() || segment.is_read_by_range() {
         return None;
     }
-    let len = segment.stored_len().ok().filter(|len| *len >= 2 * bytes)?;
+    let len = segment.open().ok().map(|(_, len)| len).filter(|len| *len >= 2 * bytes)?;
     let end =
         if segment.is_active() { segment.end().ok()?.next_offset } else { segment.next_segment_offset() };
     let (first, last) = (wanted.start.max(segment.min_offset()), wanted.end.min(end));

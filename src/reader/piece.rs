@@ -184,7 +184,9 @@ impl Piece {
         let segments = self.segments_to_split(threads).unwrap_or_default();
         // Even with little output, the threads share a fetched answer.
         let most_bytes = match (self.is_fetched(), segments.first()) {
-            (true, Some(run)) => (run.stored_len().unwrap_or(0) / threads as u64).max(SHARED_ANSWER_BYTES),
+            (true, Some(run)) => {
+                (run.open().map_or(0, |(_, len)| len) / threads as u64).max(SHARED_ANSWER_BYTES)
+            }
             _ => MAX_PIECE_BYTES,
         };
         let (mut rest, mut first_place) = (Some(self), None);
@@ -194,6 +196,7 @@ impl Piece {
             if let Some(PieceStart { offset, place }) =
                 next_cut(&segments, &wanted, first_place.as_ref(), bytes)
             {
+                tracing::trace!(%offset, "another piece begins");
                 first_place.clone_from(&place);
                 let overtaking = piece.overtaking.take();
                 let next =

@@ -5,9 +5,13 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use kafka_protocol::records::Compression;
+
 use crate::common::batches::plain_batch;
+use crate::common::fake_cluster::FakeCluster;
 use crate::common::fixtures;
-use crate::common::model::Numbers;
+use crate::common::logs::{BatchPlan, Index, LogPlan, RecordPlan, SegmentPlan, Value};
+use crate::common::model::{self, Isolation, Model, Numbers};
 use crate::common::mounted::{Mounted, has, names, topicfs};
 use crate::common::process::lossy;
 use crate::common::script::{bash, made_by};
@@ -185,6 +189,63 @@ fn the_output_is_the_same_with_any_number_of_threads() {
         );
         let (status, output, said) = bash(directory.path(), &script);
         assert_eq!(status, 0, "seed {seed}, {threads} threads: {output}{said}");
+    }
+}
+
+/// Returns some megabytes of transactions, with the gaps that compaction leaves.
+fn long_log(numbers: &mut Numbers) -> Model {
+    let mut batches = Vec::new();
+    let value_bytes = [3000, 40_000][numbers.below(2)];
+    while batches.len() * value_bytes < 4 << 20 {
+        let producer = numbers.below(3) as i64;
+        let records = Vec::from_iter((0..=numbers.below(4)).map(|seed| RecordPlan {
+            gap: numbers.below(2) as i64,
+            timestamp: 1000,
+            key: None,
+            value: Value::Large(numbers.below(2 * value_bytes), seed as u64),
+            headers: Vec::new(),
+        }));
+        let (codec, gaps) = (Compression::None, [0; 3].map(|_| numbers.below(3) as i64));
+        batches.push(match numbers.below(4) {
+            0 => BatchPlan::Marker { producer, commits: numbers.below(3) > 0 },
+            _ => BatchPlan::Data {
+                magic: 2,
+                codec,
+                gaps,
+                records,
+                append_time: None,
+                producer: Some((producer, true)),
+            },
+        });
+    }
+    batches.extend((0..3).map(|producer| BatchPlan::Marker { producer, commits: true }));
+    let segments = vec![SegmentPlan { gap: 0, batches, index: Index::Missing }];
+    LogPlan { first: 0, segments, start: None, seed: 0 }.model()
+}
+
+#[test]
+fn threads_share_the_answers_of_a_cluster_and_give_the_same_records() {
+    for seed in 0..scaled(8) {
+        let numbers = &mut Numbers::new(seed);
+        let (log, directory) = (long_log(numbers), tempfile::tempdir().unwrap());
+        let cluster = FakeCluster::start(&log).with_full_answers();
+        let (flag, isolation) =
+            [("", Isolation::Uncommitted), ("--committed", Isolation::Committed)][seed as usize % 2];
+        let from = numbers.below(100) as i64;
+        let wanted =
+            Vec::from_iter(log.records(isolation).into_iter().filter(|record| record.offset >= from));
+        fs::write(directory.path().join("expected"), model::text(&wanted)).unwrap();
+        let script = format!(
+            "set -e -o pipefail; export TOPICFS_THREADS={} XDG_CACHE_HOME=$PWD
+            for cache in empty full; do
+                RUST_LOG=topicfs::reader=trace topicfs cat --from {from} {flag} {} t/0 2> log | cmp - expected
+                grep -c 'another piece begins' log
+            done",
+            2 + numbers.below(7),
+            cluster.spec()
+        );
+        let (status, output, said) = bash(directory.path(), &script);
+        assert_eq!(status, 0, "seed {seed}: {output}{said}");
     }
 }
 

@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use super::lanes::{Lane, Lanes};
 use super::last::{self, Reach};
 use super::merge::{Merge, OutputFile, Sink};
-use super::rendering::{RenderWork, SMALL_TURN_BYTES, Shape, TurnOutput, turn_bytes};
+use super::rendering::{RenderWork, Shape, TurnOutput};
 use super::request::{Request, Start};
 use super::tables::Tables;
 use super::verdict::Verdict;
@@ -385,9 +385,8 @@ impl StreamSession<'_> {
         while !pieces.is_empty() && !self.is_done() {
             pieces.retain(|piece| self.wants(piece.lane));
             let with_room = pieces.iter().filter(|piece| self.merge.has_room(piece.lane, lanes)).count();
-            // Each round starts threads and asks all partitions. With small turns, a round for only a few would cost more than they do.
-            let too_few = if turn_bytes(lanes) <= SMALL_TURN_BYTES { pieces.len() / 4 } else { 0 };
-            if with_room <= too_few {
+            // Each round starts threads and sends requests. A round for only a few partitions would cost more than their turns.
+            if with_room <= pieces.len() / 4 {
                 self.write_due()?;
             }
             let mut due =
