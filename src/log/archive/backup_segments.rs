@@ -25,7 +25,7 @@ use crate::log::backup::topics::SMALL_SEGMENT_BYTES;
 use crate::net::s3::ListedObject;
 use crate::storage::files::attached::stored::{InTar, StoredFile};
 use crate::storage::files::attached::tree::{Computed, Content, File, hash};
-use crate::storage::files::{self, ReadAt};
+use crate::storage::files::{self, ReadAt, SourceFile};
 use crate::units::{Timestamp, TopicPartition};
 
 /// A segment is compared with its checksum in pieces of this size.
@@ -61,6 +61,8 @@ pub(super) struct MadeFile(pub(super) Vec<u8>);
 struct SegmentContent {
     files: Arc<SegmentFiles>,
     index: usize,
+    /// The stored file, if it is local. It stays open as long as the segment, which bounds the descriptors.
+    local: OnceLock<SourceFile>,
 }
 
 /// The stored file of a segment that is read, or may be fetched ahead.
@@ -113,7 +115,7 @@ impl SegmentFiles {
             Some(_) => hash((self.number(index), &positions)),
         };
         let len = positions.end - positions.start;
-        let content = Arc::new(SegmentContent { files: self, index });
+        let content = Arc::new(SegmentContent { files: self, index, local: OnceLock::new() });
         File { number, len, stored_len: len, modified: system_time(newest), content }
     }
 
@@ -255,9 +257,9 @@ impl OpenedSegment {
     fn is_valid(&self) -> io::Result<bool> {
         let mut piece = vec![0; PIECE_BYTES.min(self.file.bytes as usize)];
         let mut checksum = Crc32c::new();
-        let mut position = 0;
+        let (local, mut position) = (OnceLock::new(), 0);
         while position < self.file.bytes {
-            let len = match self.read_stored(&mut piece, position) {
+            let len = match self.read_stored(&local, &mut piece, position) {
                 Ok(0) => return Ok(false),
                 Err(error) if error.raw_os_error() == Some(libc::EIO) => return Ok(false),
                 len => len?,
@@ -269,10 +271,17 @@ impl OpenedSegment {
     }
 
     /// Returns 0 if the file lacks these bytes.
-    fn read_stored(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let read = match &self.object {
-            Some(object) => object.read_at(buffer, position),
-            None => files::open(&self.path()).and_then(|file| file.read_at(buffer, position)),
+    fn read_stored(
+        &self,
+        local: &OnceLock<SourceFile>,
+        buffer: &mut [u8],
+        position: u64,
+    ) -> io::Result<usize> {
+        let read = match (&self.object, local.get()) {
+            (Some(object), _) => object.read_at(buffer, position),
+            (None, Some(file)) => file.read_at(buffer, position),
+            (None, None) => files::open(&self.path())
+                .and_then(|file| local.get_or_init(|| file).read_at(buffer, position)),
         };
         if !read.as_ref().is_err_and(|error| {
             matches!(error.kind(), ErrorKind::NotFound | ErrorKind::StaleNetworkFileHandle)
@@ -286,10 +295,15 @@ impl OpenedSegment {
     }
 
     /// Bytes that the file has lost read as zeros, so readers report them as damage and go on behind them.
-    fn read_or_zeros(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+    fn read_or_zeros(
+        &self,
+        local: &OnceLock<SourceFile>,
+        buffer: &mut [u8],
+        position: u64,
+    ) -> io::Result<usize> {
         let len = buffer.len();
         if len > 0 && self.lost_from.get().is_none_or(|from| position < *from) {
-            if let read @ 1.. = self.read_stored(buffer, position)? {
+            if let read @ 1.. = self.read_stored(local, buffer, position)? {
                 return Ok(read);
             }
             if self.lost_from.set(position).is_ok() {
@@ -320,7 +334,7 @@ impl ReadAt for SegmentContent {
         {
             return rebuilt.read_at(buffer, position);
         }
-        opened.read_or_zeros(buffer, position)
+        opened.read_or_zeros(&self.local, buffer, position)
     }
 }
 

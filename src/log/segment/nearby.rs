@@ -46,14 +46,15 @@ impl Segment {
     /// Returns a place about `distance` bytes behind the batch with `offset`, in a segment without an index. It follows the lengths of
     /// the batches from `from` on, and checks the last two as it would an index's entries. `None` if the segment ends before, or at a fault.
     pub(crate) fn start_by_lengths(&self, from: Position, offset: Offset, distance: u64) -> Option<Start> {
-        /// A backup opens its file for each read, so one read gets the prefixes of many batches, unless these are longer.
         const WINDOW_BYTES: usize = 128 << 10;
+        /// Copying a shorter batch is cheaper than a system call for the next prefix.
+        const SHORT_BATCH_BYTES: usize = 4 << 10;
         let (file, _) = self.open().ok()?;
         let (mut window, mut window_at, mut last_len) = (Vec::new(), 0, usize::MAX);
         let (mut position, mut left, mut before) = (from.0, distance, None::<IndexHint>);
         loop {
             if position + PREFIX_LEN as u64 > window_at + window.len() as u64 {
-                window.resize(if last_len < WINDOW_BYTES { WINDOW_BYTES } else { PREFIX_LEN }, 0);
+                window.resize(if last_len < SHORT_BATCH_BYTES { WINDOW_BYTES } else { PREFIX_LEN }, 0);
                 let read = files::read_full(&file, &mut window, position).ok()?;
                 window.truncate(read);
                 window_at = position;
