@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::args::RecoverArgs;
 use super::own::{self, Configs};
@@ -38,22 +38,34 @@ pub(super) fn run(args: &RecoverArgs, names: &[String]) -> anyhow::Result<ExitCo
         Step::begin("repairing", Total::Bytes(bytes_of(selected.iter().flatten().map(|(_, path)| &**path))));
     let mut code = ExitCode::SUCCESS;
     for (index, partitions) in selected.iter().enumerate() {
-        let checkpoints = Checkpoints::read(&directories[index]);
-        // The copy of a move between disks would keep the hole, even if its original has the records.
-        for (name, path) in partitions.iter().filter(|(name, path)| path.ends_with(name.to_string())) {
+        let (owned, mut checkpoints) = (owned.get(index), Checkpoints::read(&directories[index]));
+        // The lock has set the mark of a clean shutdown aside.
+        checkpoints.is_clean |= owned.is_some_and(OwnedDirectory::is_sound);
+        for (name, path) in partitions {
+            if !path.ends_with(name.to_string()) {
+                // It would keep the hole, even if its original has the records.
+                eprintln!(
+                    "topicfs: {} is not repaired, since it is the unfinished copy of a move between disks",
+                    path.display()
+                );
+                continue;
+            }
             let repair = Repair::plan(name, path, &checkpoints, limits, &|bytes| step.advance(bytes))?;
+            for loss in &repair.earlier {
+                eprintln!("topicfs: {name}, from an earlier run: {}", loss.cause);
+            }
             if !repair.losses.is_empty() {
                 warn_of_replicas(&configs, name);
             }
-            if let Some((directory, quarantine)) = owned.get(index).zip(args.quarantine.as_deref()) {
+            if let Some((directory, quarantine)) = owned.zip(args.quarantine.as_deref()) {
                 if !quarantine.is_dir() {
                     own::create_empty_directory("quarantine", quarantine, &directories)?;
                 }
                 let done = directory.repair_segments(&repair, quarantine, sizes(&configs, name));
                 done.with_context(|| format!("repairing {name}"))?;
             }
-            print(args, name, &repair.losses);
-            if repair.losses.iter().any(|loss| !loss.open_transactions.is_empty()) {
+            print(args, name, &repair);
+            if repair.in_doubt().next().is_some() {
                 code = ExitCode::from(FOUND_WRONG);
             }
         }
@@ -66,48 +78,52 @@ fn warn_of_replicas(configs: &Configs<'_>, name: &TopicPartition) {
     if let Some(replicas @ 2..) = configs.cluster.now().replicas(&name.topic, name.partition) {
         eprintln!(
             "topicfs: {name} has {replicas} replicas, and another one probably has these records. If it does, move this \
-             partition out of the data directory, and the broker fetches all records again. It never fetches offsets that a \
-             repair has left out"
+             partition out of the data directory before you start the broker, which then fetches all records again. It never \
+             fetches offsets that a repair has left out"
         );
     }
 }
 
-fn print(args: &RecoverArgs, name: &TopicPartition, losses: &[Loss]) {
+fn print(args: &RecoverArgs, name: &TopicPartition, repair: &Repair) {
     if args.report.json {
-        let losses = losses.iter().map(|loss| {
-            let open = loss
-                .open_transactions
-                .iter()
-                .map(|(first, id)| json!({"first_offset": first, "producer_id": id}));
-            json!({
-                "file": loss.file.to_string_lossy(),
-                "position": loss.position.0,
-                "bytes": loss.bytes,
-                "cause": loss.cause,
-                "start_offset": loss.offsets.start,
-                "end_offset": loss.offsets.end,
-                "open_transactions": Vec::from_iter(open),
-            })
-        });
-        return print_json_of(name, json!({"executed": !args.dry_run, "losses": Vec::from_iter(losses)}));
+        return print_json_of(name, json_of(repair, !args.dry_run));
     }
     match args.quarantine.as_deref().filter(|_| !args.dry_run).map(Path::display) {
-        _ if losses.is_empty() => println!("{name}: no corrupt segment"),
+        _ if repair.losses.is_empty() => println!("{name}: no corrupt segment"),
         Some(quarantine) => println!("{name}: repaired; the original segments are in {quarantine}"),
         None => println!("{name}: would be repaired"),
     }
-    for Loss { file, position, bytes, cause, offsets, open_transactions } in losses {
-        let lost = match offsets.is_empty() {
-            true => "no known offsets".to_owned(),
-            false => format!("offsets {} to {}", offsets.start, offsets.end.plus(-1)),
-        };
+    for loss @ Loss { file, position, bytes, cause, .. } in &repair.losses {
+        let lost = loss.lost_offsets().unwrap_or_else(|| "no offsets".to_owned());
         println!("  lost: {lost}: {bytes} bytes at position {position} of {} ({cause})", file.display());
-        for (first, producer) in open_transactions {
-            println!(
-                "  in doubt: the transaction of producer {} from offset {first} on. If its marker is lost, the producer's \
-                 next marker commits or aborts it",
-                producer.0
-            );
+    }
+    for marker in &repair.markers {
+        match marker.known {
+            Some((_, offset)) => println!("  marker: {marker}, and gets a new one at offset {offset}"),
+            None => println!("  in doubt: {marker}"),
         }
     }
+}
+
+fn json_of(repair: &Repair, is_executed: bool) -> Value {
+    let losses = repair.losses.iter().map(|loss| {
+        json!({
+            "file": loss.file.to_string_lossy(),
+            "position": loss.position.0,
+            "bytes": loss.bytes,
+            "cause": loss.cause,
+            "start_offset": loss.offsets.start,
+            "end_offset": loss.offsets.end,
+            "open_ended": loss.is_open_ended,
+        })
+    });
+    let transactions = repair.markers.iter().map(|marker| {
+        json!({
+            "producer_id": marker.txn.producer,
+            "first_offset": marker.txn.first,
+            "marker": marker.known.map(|(control, _)| control.to_string()),
+            "marker_offset": marker.known.map(|(_, offset)| offset),
+        })
+    });
+    json!({"executed": is_executed, "losses": Vec::from_iter(losses), "transactions": Vec::from_iter(transactions)})
 }

@@ -7,8 +7,11 @@ use std::io;
 
 use zerocopy::IntoBytes;
 
-use crate::format::batch::{Codec, HEADER_V2_LEN, LOG_APPEND_TIME, RawHeader, SIZE_OVERHEAD, checksum_v2};
+use crate::format::batch::{
+    CONTROL, Codec, HEADER_V2_LEN, LOG_APPEND_TIME, RawHeader, SIZE_OVERHEAD, TRANSACTIONAL, checksum_v2,
+};
 use crate::format::compression::encoder::{Compression, Encoder};
+use crate::format::control::ControlType;
 use crate::format::record::{Header, Record};
 use crate::format::written_record::{WrittenHeaders, WrittenRecord, longest_value};
 use crate::units::{LeaderEpoch, Offset, ProducerId, Timestamp};
@@ -217,6 +220,22 @@ impl BatchBuilder {
             record_count: self.count.into(),
         }
     }
+}
+
+/// Builds a transaction marker. Its coordinator epoch is 0, which fences no coordinator.
+pub(crate) fn marker(
+    control: ControlType,
+    producer: BatchProducer,
+    (offset, epoch): (Offset, LeaderEpoch),
+    timestamp: Timestamp,
+) -> io::Result<Vec<u8>> {
+    let mut builder = BatchBuilder::new(Compression { codec: Codec::None, level: None });
+    builder.set_producer(producer);
+    let key = [0, control.id()].map(i16::to_be_bytes).concat();
+    builder.push(&NewRecord { timestamp, key: Some(&key), value: Some(&[0; 6]), headers: &[] }, usize::MAX);
+    let header = RawHeader { attributes: TRANSACTIONAL | CONTROL, ..builder.header(offset, epoch) };
+    let mut entry = builder.into_entry();
+    seal(header, &mut entry).map(|()| entry)
 }
 
 /// Writes the header to the start of an entry, with its size and checksum. `entry` must have space for the

@@ -2,6 +2,8 @@
 //!
 //! `topicfs copy` writes them to `topicfs-notes.json`, and a run of a backup is shown with the same file. The configurations in it
 //! only describe the source: nothing is deleted or refused because of them.
+//!
+//! A repair writes such a file into the partition's own directory, so that it is gone when the replica is replaced.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -42,6 +44,9 @@ pub(crate) const INHERITED_CONFIGS: [&str; 10] = [
 pub(crate) struct Notes {
     version: u64,
     pub(crate) topics: BTreeMap<String, TopicNote>,
+    /// The losses and doubts that repairs have left in a partition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) repairs: Vec<Loss>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -114,7 +119,7 @@ pub(in crate::log) fn check_version(bytes: &[u8], known: u64) -> Result<(), Stri
 
 impl Default for Notes {
     fn default() -> Self {
-        Self { version: VERSION, topics: BTreeMap::new() }
+        Self { version: VERSION, topics: BTreeMap::new(), repairs: Vec::new() }
     }
 }
 

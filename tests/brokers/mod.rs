@@ -18,6 +18,7 @@ mod lost_replicas;
 mod oldest;
 mod produce;
 mod recover;
+mod repair;
 mod replicas;
 mod retention;
 mod salvage;

@@ -12,7 +12,6 @@ use crate::common::model::Numbers;
 use crate::common::mounted::has;
 use crate::common::process::Run;
 use crate::common::salvaged::{base_of, batches, files};
-use crate::common::sample;
 use crate::common::script::{bash, made_by, shell};
 use crate::common::size::{scaled, some_of};
 
@@ -96,19 +95,28 @@ fn a_second_repair_finishes_one_that_was_killed_at_any_step() {
     let directory = node(&format!(
         "rot {FIRST} 100; rot {LAST} $(($(stat -c %s {LAST}) - 9)); cp -a b corrupt; {REPAIR} q; mv b repaired"
     ));
-    let [originals, repaired] =
-        ["q", "repaired"].map(|name| contents(&directory.path().join(name).join("orders-1")));
+    // A kill makes the shutdown unclean, so the second run's note doesn't call the log's end exact.
+    let of_kafka = |name: &str| {
+        let mut all = contents(&directory.path().join(name).join("orders-1"));
+        all.remove("topicfs-notes.json");
+        all
+    };
+    let [originals, repaired] = ["q", "repaired"].map(of_kafka);
     for calls in some_of(["?rename,?renameat,renameat2", "fsync,fdatasync", "pwrite64"]) {
         for call in 1.. {
             let strace = format!("strace -o trace -e inject={calls}:signal=KILL:when={call}");
-            run(
+            let report = run(
                 &directory,
                 &format!(
-                    "rm -rf b q r; cp -a corrupt b; {strace} {REPAIR} q || true
-                cmp <(topicfs cat b orders/1/log.tsv) <(topicfs cat corrupt orders/1/log.tsv); {REPAIR} r"
+                    "rm -rf b q r; cp -a corrupt b; {strace} {REPAIR} q > /dev/null || true
+                cmp <(topicfs cat b orders/1/log.tsv) <(topicfs cat corrupt orders/1/log.tsv); {REPAIR} r 2>&1"
                 ),
             );
-            assert!(contents(&directory.path().join("b/orders-1")) == repaired, "{strace}");
+            let (_, _, warnings) = bash(directory.path(), "topicfs cat b orders/1");
+            for lost in ["offsets 0 to 9", "offsets 290 to 299"] {
+                assert!(report.contains(lost) && warnings.contains(lost), "{strace}: {report}{warnings}");
+            }
+            assert!(of_kafka("b") == repaired, "{strace}");
             for (name, original) in &originals {
                 let saved = |place: &str| fs::read(directory.path().join(place).join(name)).ok();
                 assert!(
@@ -162,12 +170,38 @@ fn a_running_broker_stops_a_repair_and_gets_a_warning_from_salvage() {
 }
 
 #[test]
-fn a_marker_that_may_be_lost_is_reported() {
-    let directory = sample::data();
-    let script = r"log=data/payments-0/00000000000000000000.log
-        at=$(topicfs dump $log | grep -m 1 'isControl: true' | grep -o 'position: [0-9]*' | cut -d ' ' -f 2)
-        printf XXXX | dd of=$log bs=1 seek=$((at + 66)) conv=notrunc status=none
-        topicfs recover --repair payments --quarantine q data";
-    let (status, output, said) = bash(directory.path(), script);
-    assert!(status == 1 && output.contains("in doubt: the transaction of producer"), "{output}{said}");
+fn readers_are_warned_of_a_repairs_loss_until_retention_has_passed_it() {
+    let directory = node(&format!("rot {FIRST} 1000; {REPAIR} q"));
+    let said = |script: &str| {
+        let (status, _, said) = bash(directory.path(), script);
+        assert_eq!(status, 0, "{script}: {said}");
+        said
+    };
+    for command in ["cat b orders/1", "grep -c . b orders/1", "tail -n 299 b orders/1"] {
+        assert_eq!(said(&format!("topicfs {command}")).matches("a repair has left out offsets").count(), 1);
+    }
+    assert_eq!(said("topicfs cat --from 100 b orders/1"), "");
+    assert_eq!(said("rm b/orders-1/00000000000000000000.*; topicfs cat b orders/1"), "");
+}
+
+#[test]
+fn the_end_of_a_log_is_known_without_checkpoints_or_said_to_be_unknown() {
+    for (removed, lost) in [
+        ("b/*-checkpoint", "lost: offsets 290 to 299: "),
+        ("b/*-checkpoint b/.kafka_cleanshutdown", "lost: offsets 290 to 299, and perhaps later ones: "),
+        ("b/*-checkpoint b/orders-1/*.snapshot", "lost: an unknown number of offsets from 290 on: "),
+    ] {
+        let directory = node(&format!("rot {LAST} $(($(stat -c %s {LAST}) - 9)); rm {removed}"));
+        let report = run(&directory, &format!("{REPAIR} q"));
+        assert!(report.contains(lost), "{removed}: {report}");
+    }
+}
+
+#[test]
+fn the_copy_of_a_move_between_disks_is_named_and_left_alone() {
+    let future = "b/orders-1.0123456789abcdef0123456789abcdef-future";
+    let directory = node(&format!("rot {FIRST} 100; cp -a b/orders-1 before; mv b/orders-1 {future}"));
+    let (_, _, said) = bash(directory.path(), &format!("{REPAIR} q"));
+    assert!(said.contains(&format!("{future} is not repaired")), "{said}");
+    run(&directory, &format!("diff -r before {future}"));
 }

@@ -4,6 +4,7 @@ mod abandoned;
 mod broker_epoch;
 mod dry_runs;
 mod in_place;
+mod lost_markers;
 mod recover;
 mod recover_files;
 mod reindex;

@@ -20,6 +20,8 @@ use crate::log::derived::indexing::IndexBuilder;
 use crate::log::derived::producers::{Contents, Producers};
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
+use crate::log::transactions::MarkerSearch;
+use crate::log::transactions::events::TxnEvent;
 use crate::storage::files::ReadAt;
 use crate::storage::files::access;
 use crate::storage::files::durable;
@@ -41,7 +43,8 @@ pub fn partition(job: &Job, options: &Options, progress: &dyn Fn(u64)) -> Result
         access::keep_private(directory)?;
     }
     let segments = job.partition.segments()?;
-    let mut copier = Copier::new(job, *options, directory);
+    let mut copier =
+        Copier { markers: MarkerSearch::new(&segments), ..Copier::new(job, *options, directory) };
     if copier.may_have_no_gap() {
         let limits = segments.first().map_or_else(Limits::default, |first| first.limits());
         copier.left.extend(copier.small.read_kraft_snapshots(limits)?);
@@ -91,6 +94,7 @@ struct Copier<'a> {
     directory: Option<PathBuf>,
     small: SmallFiles,
     producers: Producers,
+    markers: MarkerSearch,
     epochs: EpochRecovery,
     current: Option<NewSegment>,
     /// The base offsets of the first and the last new segment.
@@ -123,6 +127,7 @@ impl<'a> Copier<'a> {
             }),
             snapshot_at: None,
             producers: Producers::default(),
+            markers: MarkerSearch::default(),
             current: None,
             bases: None,
             end: Offset(0),
@@ -272,6 +277,7 @@ impl<'a> Copier<'a> {
         segment.append(&new_batch)?;
         segment.indexes.abort(self.producers.append(header, contents).ok().flatten());
         self.current = Some(segment);
+        TxnEvent::of(batch, &mut self.decoder, &place.source.limits).inspect(|event| self.markers.add(event));
         if let Some(epoch) = epoch {
             self.epochs.append(epoch, first);
         }
@@ -327,6 +333,7 @@ impl<'a> Copier<'a> {
     fn leave(&mut self, place: &BatchPlace<'_>, batch: &Batch<'_>, first: Offset, cause: &dyn Display) {
         self.bound(first);
         let last = batch.header.last_offset;
+        self.markers.lose(first.max(self.end)..last.next());
         self.add_left(LostPart {
             file: place.source.name.clone(),
             position: place.position.0,
@@ -388,6 +395,7 @@ impl<'a> Copier<'a> {
         let Some(left) = self.unbounded.take().and_then(|at| self.left.get_mut(at)) else { return };
         if let Some(offsets) = left.offsets {
             let last = next.plus(-1);
+            self.markers.lose(offsets.first..next);
             left.offsets = (last >= offsets.first).then_some(Offsets { last: Some(last), ..offsets });
         }
     }
@@ -406,6 +414,7 @@ impl<'a> Copier<'a> {
             self.snapshot(log_end)?;
         }
         self.note_lost_end(log_end);
+        self.note_lost_markers();
         let known_start = self.job.partition.log_start()?;
         let log_start = self.checked_start(known_start, first_base, log_end);
         let epochs = self.epochs.finish(log_start, log_end);
@@ -440,6 +449,18 @@ impl<'a> Copier<'a> {
             return Ok(());
         }
         self.begin(base, last.modified())?.close()
+    }
+
+    /// A salvage writes no batch of its own, so the copy lacks these markers.
+    fn note_lost_markers(&mut self) {
+        if self.unbounded.is_some() {
+            self.markers.lose_end();
+        }
+        for marker in std::mem::take(&mut self.markers).finish() {
+            let remedy = ", so consumers may see another outcome. `topicfs recover --repair` on a copy of the source \
+                          writes the marker again";
+            self.notes.push(format!("{marker}{}", marker.known.map_or("", |_| remedy)));
+        }
     }
 
     /// Adds a note if the source knew of later offsets than the log has now. There is no file to which this loss could be attributed.

@@ -77,8 +77,8 @@ impl Listing {
             }
         } else if let Some(packed) = PackedSegment::parse(&name) {
             self.live.entry(packed.base).or_default().push((FileType::Log, path, len));
-        } else if TieredFile::parse(&name).is_some() {
-            // `Partition::notes` reports copies of tiered segments.
+        } else if TieredFile::parse(&name).is_some() || name == names::NOTES {
+            // `Partition::notes` reports copies of tiered segments, and the check of the offsets reports a repair's holes.
         } else if let Some(small) = SMALL.into_iter().find(|small| **small == *name) {
             self.small.push((path, small));
         } else if name.ends_with(".tmp") || name.ends_with(".checkpoint.part") {

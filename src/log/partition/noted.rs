@@ -1,12 +1,14 @@
 //! Applies the [notes](crate::log::notes) of a data directory to one of its partitions.
 
+use crate::format::names;
 use crate::format::uuid::Uuid;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
-use crate::log::notes::{Loss, TopicNote};
+use crate::log::notes::{Loss, Notes, TopicNote};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::services::TopicInCluster;
+use crate::storage::files;
 
 impl Partition {
     /// Returns a part of the topic's note. [`Self::noted_gaps`] reports notes that can't be read.
@@ -45,6 +47,23 @@ impl Partition {
                 format!("it is not known whether the copies here are complete: {error}"),
             )]
         })
+    }
+
+    /// Warns of the losses that a repair has left. Within a segment, the log itself doesn't tell them from compaction.
+    pub(crate) fn repaired_gaps(&self) -> Result<Vec<Gap>, LogError> {
+        let (directory, mut gaps) = (self.origin.path(), Vec::new());
+        let path = directory.join(names::NOTES);
+        if files::exists(&path) {
+            let repairs = match Notes::read(directory) {
+                Ok(notes) => notes.repairs,
+                Err(error) => return Ok(vec![Gap::at(directory, Cause::Unexplained, error.to_string())]),
+            };
+            let start = self.first_on_disk()?;
+            for Loss { offsets, cause } in repairs.into_iter().filter(|loss| loss.offsets.end > start) {
+                gaps.push(Gap::at(&path, Cause::Unexplained, cause).with_offsets(offsets));
+            }
+        }
+        Ok(gaps)
     }
 
     /// The topic's id is compared last, since in a bucket that takes a request.

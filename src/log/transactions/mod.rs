@@ -10,6 +10,7 @@
 //! | `indexed` | the transactions of a log in a bucket by its indexes, for splits |
 //! | `unlisted` | follows the transactions that the indexes don't list to their markers |
 //! | `labels` | the records of aborted and open transactions near one offset, for people who look at them |
+//! | `lost_markers` | the markers that were in corrupt bytes, for a repair |
 //! | `carried` | transactions that began before the log's first segment |
 //!
 //! The log decides. A transaction index stands in only where the log is corrupt. A live cluster reports the last stable offset, so
@@ -22,6 +23,7 @@ mod carried;
 pub mod events;
 mod indexed;
 mod labels;
+mod lost_markers;
 pub mod nearby;
 pub mod outcomes;
 mod scanned;
@@ -35,7 +37,9 @@ use parking_lot::Mutex;
 pub use carried::open_at_end;
 pub(crate) use indexed::{indexed, open_before_each};
 pub(crate) use labels::Labels;
+pub(crate) use lost_markers::{LostMarker, MarkerSearch};
 pub use outcomes::{Aborted, OpenTxn, TransactionOutcomes};
+pub(crate) use scanned::lacks_indexes;
 pub(crate) use unlisted::{Finding, Unlisted};
 
 use crate::log::LogError;

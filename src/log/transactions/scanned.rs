@@ -127,7 +127,7 @@ pub(super) fn from(segment: &Arc<Segment>, start: Start) -> Result<(Scanned, boo
 }
 
 /// Whether the indexes of a segment were not kept. Otherwise a missing transaction index means that nothing was aborted.
-fn lacks_indexes(segment: &Segment) -> bool {
+pub(crate) fn lacks_indexes(segment: &Segment) -> bool {
     let indexes = [FileType::TxnIndex, FileType::OffsetIndex];
     segment.has_files_beside() && indexes.into_iter().all(|index| segment.open_beside(index).is_none())
 }

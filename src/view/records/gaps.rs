@@ -105,6 +105,7 @@ impl Snapshot {
             return Ok(Vec::new());
         }
         let mut gaps = partition.noted_gaps();
+        gaps.extend(partition.repaired_gaps()?);
         gaps.extend(partition.unfinished());
         if !self.scope.from_first_segment {
             gaps.extend(partition.unreadable_bound(Bound::LogStart));

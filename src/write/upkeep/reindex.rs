@@ -3,6 +3,9 @@
 //! This works like a recovery that reads all segments, except that it continues behind damage, since the log isn't cut there. Two old
 //! files are still used: the producer snapshot at the first segment, and leader epochs that agree with most batches. Files whose
 //! content is right are not written.
+//!
+//! Corrupt bytes within a transaction may have been its marker. From there on, the broker's transaction indexes and snapshots know
+//! more than the log, so they stay for a repair.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,7 +13,7 @@ use std::sync::Arc;
 
 use crate::format::batch::Limits;
 use crate::format::checkpoint;
-use crate::format::index::{OFFSET_ENTRY_LEN, TIME_ENTRY_LEN};
+use crate::format::index::{OFFSET_ENTRY_LEN, TIME_ENTRY_LEN, TxnIndex};
 use crate::format::names::{self, FileType, SegmentFile};
 use crate::format::snapshot;
 use crate::log::LogError;
@@ -22,6 +25,7 @@ use crate::log::derived::saved::{read_epochs, read_snapshot};
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::segment::beside::{MAX_INDEX_BYTES, live_path};
+use crate::log::transactions::lacks_indexes;
 use crate::storage::files;
 use crate::storage::files::access;
 use crate::storage::files::disk::{self, Disk};
@@ -182,12 +186,22 @@ struct Rebuild<'a> {
     sizes: Sizes,
     to: Output<'a>,
     names: BTreeSet<String>,
+    /// `None` until a marker may be lost.
+    keeps_evidence: Option<bool>,
     done: Reindexed,
 }
 
 impl<'a> Rebuild<'a> {
     fn new(directory: &'a Path, source: Option<&'a Path>, sizes: Sizes, to: Output<'a>) -> Self {
-        Self { directory, source, sizes, to, names: BTreeSet::new(), done: Reindexed::default() }
+        Self {
+            directory,
+            source,
+            sizes,
+            to,
+            names: BTreeSet::new(),
+            keeps_evidence: None,
+            done: Reindexed::default(),
+        }
     }
 
     fn run(
@@ -246,17 +260,34 @@ impl<'a> Rebuild<'a> {
                     }
                     end = batch.header.last_offset.next();
                 }
-                Step::Damage(damage) => self.done.damage.push((segment.path.clone(), damage)),
+                Step::Damage(damage) => self.damage(segment, damage, replay),
                 Step::End(tail) => break tail,
             }
         };
         if let Tail::Torn(damage) | Tail::Bad(damage) = tail {
-            self.done.damage.push((segment.path.clone(), damage));
+            self.damage(segment, damage, replay);
         }
         indexes.close();
         self.cut_to_size(segment.base, &mut indexes);
         indexes.files().try_for_each(|(file_type, bytes)| self.index(segment.base, file_type, bytes))?;
         Ok(end)
+    }
+
+    fn damage(&mut self, segment: &Segment, damage: Damage, replay: &Replay) {
+        if replay.producers.open().len() > 0 {
+            if self.keeps_evidence.is_none() {
+                let text = "a transaction is open at the corrupt bytes, and may have lost its marker";
+                tracing::warn!("{}: {text}. See `topicfs recover --repair`", segment.path.display());
+            }
+            // Beside a rebuilt transaction index, the broker's snapshots would make a lost ABORT look like a COMMIT.
+            self.keeps_evidence = Some(self.keeps_evidence != Some(false) && !lacks_indexes(segment));
+        }
+        self.done.damage.push((segment.path.clone(), damage));
+    }
+
+    /// Whether a file may know the outcome of a transaction that has lost its marker.
+    fn is_evidence(&self, file_type: FileType) -> bool {
+        self.keeps_evidence == Some(true) && matches!(file_type, FileType::TxnIndex | FileType::Snapshot)
     }
 
     /// Removes index entries above `segment.index.bytes`. The last entry of the time index stays, since it has the largest timestamp.
@@ -285,14 +316,17 @@ impl<'a> Rebuild<'a> {
         let may_have_zeros = matches!(self.to, Output::Nowhere)
             && self.directory.parent().is_some_and(DirectoryLock::is_taken);
         let is_rest = |rest: &[u8]| rest.is_empty() || may_have_zeros && rest.iter().all(|byte| *byte == 0);
-        let is_same = |old: &[u8]| old.strip_prefix(bytes).is_some_and(is_rest);
+        let is_evidence = self.is_evidence(file_type);
+        let stays = |old: &[u8]| is_evidence && TxnIndex::new(old).entries().all(|txn| txn.version == 0);
+        let is_same = |old: &[u8]| stays(old) || old.strip_prefix(bytes).is_some_and(is_rest);
         self.file(&SegmentFile::live(base, file_type).to_string(), bytes, is_same)
     }
 
     fn snapshot(&mut self, at: Offset, producers: &Producers) -> Result<(), LogError> {
-        let entries = producers.snapshot();
+        let (entries, stays) = (producers.snapshot(), self.is_evidence(FileType::Snapshot));
         let is_same = |old: &[u8]| {
-            snapshot::parse(old).is_ok_and(|old| Producers::from_snapshot(&old).snapshot() == entries)
+            snapshot::parse(old)
+                .is_ok_and(|old| stays || Producers::from_snapshot(&old).snapshot() == entries)
         };
         let name = SegmentFile::live(at, FileType::Snapshot).to_string();
         self.file(&name, &snapshot::format(&entries), is_same)
@@ -322,7 +356,9 @@ impl<'a> Rebuild<'a> {
         let found = files::list(directory)?.filter_map(|entry| entry.file_name().into_string().ok());
         let is_ours = |name: &String| {
             SegmentFile::parse(name).is_some_and(|file| {
-                file.file_type != FileType::Log && file == SegmentFile::live(file.base, file.file_type)
+                file.file_type != FileType::Log
+                    && !self.is_evidence(file.file_type)
+                    && file == SegmentFile::live(file.base, file.file_type)
             })
         };
         let mut others: Vec<String> =

@@ -3,7 +3,8 @@
 //! | step | after a crash in this step, the log has |
 //! |---|---|
 //! | copy the corrupt segments to the quarantine | its old segments |
-//! | write the valid batches to a temporary file | its old segments |
+//! | save the losses in the partition's notes | its old segments, and warnings for readers |
+//! | write the valid batches and the lost markers to a temporary file | its old segments |
 //! | if the log's last batches are corrupt, add an empty segment at its known end | the same records, and never reuses their offsets |
 //! | empty the offset index, whose positions will be wrong | the old segment, which a broker searches from its start |
 //! | rename the temporary file | the old or the new segment |
@@ -11,27 +12,31 @@
 //!
 //! So a second repair finishes the first one. A missing index would make a broker truncate the old segment at its corrupt bytes.
 
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use crate::format::batch::{Batch, Decoder, Limits};
+use crate::format::batch_builder::{self, BatchProducer};
 use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::batches::scan::{Damage, Fault, Step};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::producers::Contents;
-use crate::log::derived::saved::read_snapshot;
+use crate::log::derived::saved::{read_epochs, snapshots};
+use crate::log::notes::{self, Notes};
 use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
+use crate::log::transactions::events::TxnEvent;
+use crate::log::transactions::{LostMarker, MarkerSearch};
 use crate::storage::files::disk::{self, Disk};
-use crate::units::{Offset, Position, ProducerId, Timestamp, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, Position, Timestamp, TopicPartition};
 use crate::write::append::active::write_empty;
 use crate::write::append::cut_bytes::{self, CutBytes};
 use crate::write::append::owned::OwnedDirectory;
-use crate::write::append::replay::Replay;
 use crate::write::append::written_down::Checkpoints;
 use crate::write::upkeep::reindex::{ReindexError, Sizes, settled_segments};
 
@@ -44,7 +49,11 @@ pub(crate) struct Repair {
     directory: PathBuf,
     corrupt_segments: Vec<Arc<Segment>>,
     pub(crate) losses: Vec<Loss>,
-    /// The log end offset by the checkpoints, if the batches before it are corrupt.
+    pub(crate) markers: Vec<LostMarker>,
+    /// The losses and doubts that earlier repairs have left.
+    pub(crate) earlier: Vec<notes::Loss>,
+    epochs: Epochs,
+    /// The known end of the log, if the batches before it are corrupt.
     lost_end: Option<Offset>,
 }
 
@@ -57,8 +66,17 @@ pub(crate) struct Loss {
     pub(crate) cause: String,
     /// No valid batch has these offsets. Compaction may have removed some of them earlier.
     pub(crate) offsets: Range<Offset>,
-    /// The first offsets and producers of the transactions whose markers may be among the lost offsets.
-    pub(crate) open_transactions: Vec<(Offset, ProducerId)>,
+    /// Whether it ends a log whose exact end is not known.
+    pub(crate) is_open_ended: bool,
+    /// The leader epoch of the last valid batch before it.
+    epoch: Option<LeaderEpoch>,
+}
+
+struct LossSearch {
+    losses: Vec<Loss>,
+    markers: MarkerSearch,
+    /// The leader epoch of the last valid batch.
+    epoch: Option<LeaderEpoch>,
 }
 
 enum Entry<'a> {
@@ -76,23 +94,61 @@ impl Repair {
         progress: &dyn Fn(u64),
     ) -> Result<Self, ReindexError> {
         let segments = settled_segments(directory, name, limits)?;
-        let producers = segments.first().and_then(|first| read_snapshot(directory, first.base));
-        let mut replay = Replay::new(producers.unwrap_or_default(), Epochs::default(), limits);
-        let known_end = checkpoints.high_watermarks.get(name).max(checkpoints.recovery_points.get(name));
-        let (mut corrupt_segments, mut losses, mut lost_end) = (Vec::new(), Vec::new(), None);
+        let known_ends =
+            [&checkpoints.high_watermarks, &checkpoints.recovery_points].map(|all| all.get(name).copied());
+        let known_end = known_ends.into_iter().flatten().chain(snapshots(directory)).max();
+        let mut search =
+            LossSearch { markers: MarkerSearch::new(&segments), losses: Vec::new(), epoch: None };
+        let (mut corrupt_segments, mut lost_end) = (Vec::new(), None);
         for segment in segments.iter() {
-            let end =
-                if segment.is_active() { known_end.copied() } else { Some(segment.next_segment_offset()) };
-            let own = losses_of(segment, end, &mut replay)?;
-            if let Some(last) = own.last() {
-                corrupt_segments.push(segment.clone());
-                let has_lost_end = !last.offsets.is_empty() && Some(last.offsets.end) == end;
-                lost_end = end.filter(|_| segment.is_active() && has_lost_end);
+            let known = search.losses.len();
+            if let Some(mut last) = search.read(segment)? {
+                let mut end = Some(segment.next_segment_offset());
+                if segment.is_active() {
+                    lost_end = known_end.filter(|end| *end > last.offsets.start);
+                    (end, last.is_open_ended) = (lost_end, lost_end.is_none() || !checkpoints.is_clean);
+                }
+                search.add(last, end);
             }
-            losses.extend(own);
+            corrupt_segments.extend((search.losses.len() > known).then(|| segment.clone()));
             progress(segment.stored_len()?);
         }
-        Ok(Self { name: name.clone(), directory: directory.to_owned(), corrupt_segments, losses, lost_end })
+        Ok(Self {
+            name: name.clone(),
+            directory: directory.to_owned(),
+            corrupt_segments,
+            losses: search.losses,
+            markers: search.markers.finish(),
+            earlier: Notes::read(directory)?.repairs,
+            epochs: read_epochs(directory),
+            lost_end,
+        })
+    }
+
+    /// Returns the transactions whose outcomes the files don't tell.
+    pub(crate) fn in_doubt(&self) -> impl Iterator<Item = &LostMarker> {
+        self.markers.iter().filter(|marker| marker.known.is_none())
+    }
+
+    fn save_losses(&self, disk: &dyn Disk) -> Result<(), LogError> {
+        let losses = self.losses.iter().filter_map(|loss| {
+            let offsets = loss.offsets.start..loss.offsets.end.max(loss.offsets.start.next());
+            Some(notes::Loss { offsets, cause: format!("a repair has left out {}", loss.lost_offsets()?) })
+        });
+        let doubts = self.in_doubt().map(|marker| {
+            // The transaction may reach up to any later loss.
+            let end =
+                self.losses.last().map_or(marker.txn.first, |loss| loss.offsets.end.max(marker.txn.first));
+            notes::Loss { offsets: marker.txn.first..end.next(), cause: marker.to_string() }
+        });
+        let mut notes = Notes::default();
+        notes.repairs.extend(self.earlier.iter().cloned().chain(losses).chain(doubts));
+        notes.repairs.sort_by_key(|loss| loss.offsets.start);
+        notes.repairs.dedup_by_key(|loss| loss.offsets.start);
+        if notes.repairs.len() > self.earlier.len() {
+            notes.write(&self.directory)?;
+        }
+        disk::sync_directory(disk, &self.directory)
     }
 
     fn save_originals(&self, disk: &dyn Disk, quarantine: &Path) -> Result<(), LogError> {
@@ -107,15 +163,76 @@ impl Repair {
     fn replace(&self, disk: &dyn Disk, segment: &Segment) -> Result<(), LogError> {
         let temporary = disk::temporary(&segment.path);
         // The disk may be full, and a broker needs the space more.
-        write_valid_batches(disk, segment, &temporary).inspect_err(|_| _ = disk.remove(&temporary))?;
+        self.write_valid_batches(disk, segment, &temporary).inspect_err(|_| _ = disk.remove(&temporary))?;
         if let Some(end) = self.lost_end.filter(|_| segment.is_active()) {
             write_empty(disk, &self.directory, end)?;
         }
-        disk::replace(disk, &beside(&segment.path, FileType::OffsetIndex), &[])?;
+        // A new index would tell a second repair that no transaction index is missing.
+        let index = beside(&segment.path, FileType::OffsetIndex);
+        if index.exists() {
+            disk::replace(disk, &index, &[])?;
+        }
         disk::sync_directory(disk, &self.directory)?;
         disk.rename(&temporary, &segment.path)
             .map_err(|error| disk::failed(&segment.path, "rename", error))?;
         disk::sync_directory(disk, &self.directory)
+    }
+
+    fn write_valid_batches(&self, disk: &dyn Disk, segment: &Segment, path: &Path) -> Result<(), LogError> {
+        let failed = |error| disk::failed(path, "write", error);
+        let file = disk.open(path).map_err(failed)?;
+        file.set_len(0).map_err(failed)?;
+        let (mut unwritten, mut len) = (Vec::new(), 0);
+        let mut losses = self.losses.iter().filter(|loss| loss.file == segment.path).peekable();
+        each_entry(segment, |entry| {
+            match entry {
+                Entry::Valid { batch, .. } => unwritten.extend_from_slice(batch.bytes),
+                Entry::Corrupt(damage) => {
+                    if let Some(loss) = losses.next_if(|loss| loss.position == damage.position) {
+                        unwritten.extend(self.markers_in(loss).map_err(failed)?);
+                    }
+                }
+            }
+            if unwritten.len() >= WRITE_BYTES {
+                disk::write_all(&*file, &unwritten, len).map_err(failed)?;
+                len += unwritten.len() as u64;
+                unwritten.clear();
+            }
+            Ok(())
+        })?;
+        disk::write_all(&*file, &unwritten, len).map_err(failed)?;
+        // Retention uses the modification time for records without timestamps.
+        if let Some(modified) = segment.modified().and_then(|time| time.duration_since(UNIX_EPOCH).ok()) {
+            file.set_modified(Timestamp(modified.as_millis() as i64)).map_err(failed)?;
+        }
+        file.sync().map_err(failed)
+    }
+
+    /// Returns the batches of the markers that were in a loss.
+    fn markers_in(&self, loss: &Loss) -> io::Result<Vec<u8>> {
+        let known = self.markers.iter().filter_map(|marker| Some((marker.known?, marker.txn)));
+        let mut own = Vec::from_iter(known.filter(|((_, offset), _)| loss.offsets.contains(offset)));
+        own.sort_unstable_by_key(|((_, offset), _)| *offset);
+        let mut bytes = Vec::new();
+        for ((control, offset), txn) in own {
+            let producer = BatchProducer { id: txn.producer, epoch: txn.epoch, ..BatchProducer::NONE };
+            let epoch = self.epochs.at(offset).max(loss.epoch).unwrap_or(LeaderEpoch(0));
+            bytes.extend(batch_builder::marker(control, producer, (offset, epoch), txn.since)?);
+        }
+        Ok(bytes)
+    }
+}
+
+impl Loss {
+    /// Names the offsets. `None` if the bytes had none.
+    pub(crate) fn lost_offsets(&self) -> Option<String> {
+        let (first, last) = (self.offsets.start, self.offsets.end.plus(-1));
+        match (self.offsets.is_empty(), self.is_open_ended) {
+            (false, false) => Some(format!("offsets {first} to {last}")),
+            (false, true) => Some(format!("offsets {first} to {last}, and perhaps later ones")),
+            (true, true) => Some(format!("an unknown number of offsets from {first} on")),
+            (true, false) => None,
+        }
     }
 }
 
@@ -130,6 +247,7 @@ impl OwnedDirectory {
         if !repair.corrupt_segments.is_empty() {
             repair.save_originals(self.disk(), quarantine)?;
         }
+        repair.save_losses(self.disk())?;
         for segment in &repair.corrupt_segments {
             self.cutting(&repair.directory, || repair.replace(self.disk(), segment))?;
         }
@@ -138,61 +256,47 @@ impl OwnedDirectory {
     }
 }
 
-/// `end` is the offset that the segment is known to have reached.
-fn losses_of(segment: &Segment, end: Option<Offset>, replay: &mut Replay) -> Result<Vec<Loss>, LogError> {
-    let (mut losses, mut current, mut next) = (Vec::new(), None::<Loss>, segment.min_offset());
-    let until =
-        |loss: Loss, end: Offset| Loss { offsets: loss.offsets.start..end.max(loss.offsets.start), ..loss };
-    each_entry(segment, |entry| {
-        match entry {
-            Entry::Valid { batch, first_offset } => {
-                losses.extend(current.take().map(|loss| until(loss, first_offset)));
-                replay.append(batch);
-                next = batch.header.last_offset.next();
+impl LossSearch {
+    /// Adds the losses before the segment's last valid batch. Returns the one behind it, whose end isn't known yet.
+    fn read(&mut self, segment: &Segment) -> Result<Option<Loss>, LogError> {
+        let (mut current, mut next, mut decoder) = (None::<Loss>, segment.min_offset(), Decoder::default());
+        each_entry(segment, |entry| {
+            match entry {
+                Entry::Valid { batch, first_offset } => {
+                    if let Some(loss) = current.take() {
+                        self.add(loss, Some(first_offset));
+                    }
+                    TxnEvent::of(batch, &mut decoder, &segment.limits())
+                        .inspect(|event| self.markers.add(event));
+                    (next, self.epoch) = (batch.header.last_offset.next(), batch.header.leader_epoch);
+                }
+                Entry::Corrupt(damage) => {
+                    let loss = current.get_or_insert_with(|| Loss {
+                        file: segment.path.clone(),
+                        position: damage.position,
+                        bytes: 0,
+                        cause: damage.fault.to_string(),
+                        offsets: next..next,
+                        is_open_ended: false,
+                        epoch: self.epoch,
+                    });
+                    loss.bytes += damage.len;
+                }
             }
-            Entry::Corrupt(damage) => {
-                let loss = current.get_or_insert_with(|| Loss {
-                    file: segment.path.clone(),
-                    position: damage.position,
-                    bytes: 0,
-                    cause: damage.fault.to_string(),
-                    offsets: next..next,
-                    open_transactions: replay.producers.open().collect(),
-                });
-                loss.bytes += damage.len;
-            }
-        }
-        Ok(())
-    })?;
-    losses.extend(current.map(|loss| until(loss, end.unwrap_or(next))));
-    for loss in losses.iter_mut().filter(|loss| loss.offsets.is_empty()) {
-        loss.open_transactions.clear();
+            Ok(())
+        })?;
+        Ok(current)
     }
-    Ok(losses)
-}
 
-fn write_valid_batches(disk: &dyn Disk, segment: &Segment, path: &Path) -> Result<(), LogError> {
-    let failed = |error| disk::failed(path, "write", error);
-    let file = disk.open(path).map_err(failed)?;
-    file.set_len(0).map_err(failed)?;
-    let (mut unwritten, mut len) = (Vec::new(), 0);
-    each_entry(segment, |entry| {
-        if let Entry::Valid { batch, .. } = entry {
-            unwritten.extend_from_slice(batch.bytes);
+    /// `end` is the offset behind the loss, if it is known.
+    fn add(&mut self, mut loss: Loss, end: Option<Offset>) {
+        loss.offsets.end = end.unwrap_or_default().max(loss.offsets.start);
+        self.markers.lose(loss.offsets.clone());
+        if loss.is_open_ended {
+            self.markers.lose_end();
         }
-        if unwritten.len() >= WRITE_BYTES {
-            disk::write_all(&*file, &unwritten, len).map_err(failed)?;
-            len += unwritten.len() as u64;
-            unwritten.clear();
-        }
-        Ok(())
-    })?;
-    disk::write_all(&*file, &unwritten, len).map_err(failed)?;
-    // Retention uses the modification time for records without timestamps.
-    if let Some(modified) = segment.modified().and_then(|time| time.duration_since(UNIX_EPOCH).ok()) {
-        file.set_modified(Timestamp(modified.as_millis() as i64)).map_err(failed)?;
+        self.losses.push(loss);
     }
-    file.sync().map_err(failed)
 }
 
 /// A batch is valid if the scanner accepts it and all its records can be read. One above the size limits is an error.

@@ -1,0 +1,126 @@
+//! A corrupt batch may be a transaction's marker. No command changes the outcome of a transaction without a word.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use crate::common::model::Numbers;
+use crate::common::salvaged::{base_of, batches, files};
+use crate::common::sample;
+use crate::common::script::bash;
+use crate::common::size::scaled;
+
+const REPAIR: &str = "topicfs recover --repair payments --quarantine q data";
+
+/// The type of the marker that decides each batch of records, by the batch's offset. An open transaction has none.
+type Outcomes = BTreeMap<i64, Option<u8>>;
+
+fn logs(partition: &Path) -> impl Iterator<Item = std::path::PathBuf> {
+    files(partition).into_iter().filter(|(name, _)| name.contains(".log")).map(|(_, path)| path)
+}
+
+fn is_marker(batch: &[u8]) -> bool {
+    batch[22] & 0x20 != 0
+}
+
+/// Kafka's rule: the next marker of a batch's producer decides.
+fn outcomes(partition: &Path) -> Outcomes {
+    let all = Vec::from_iter(logs(partition).flat_map(|log| batches(&fs::read(log).unwrap())));
+    let (mut next_markers, mut outcomes) = (BTreeMap::new(), Outcomes::new());
+    for batch in all.iter().rev() {
+        let producer = &batch[43..51];
+        if is_marker(batch) {
+            next_markers.insert(producer, batch[69]);
+        } else {
+            outcomes.insert(base_of(batch), next_markers.get(producer).copied());
+        }
+    }
+    outcomes
+}
+
+/// Corrupts some batches of two interleaved producers. Returns the true outcomes of the others.
+fn corrupted(seed: u64) -> (TempDir, Outcomes) {
+    let (numbers, directory) = (&mut Numbers::new(seed), sample::data());
+    let partition = directory.path().join("data/payments-0");
+    let mut expected = outcomes(&partition);
+    let [markers, records] = [[1, 2, 20, 200], [2, 20, 200, 1 << 30]].map(|one_in| one_in[numbers.below(4)]);
+    for log in logs(&partition) {
+        let mut all = batches(&fs::read(&log).unwrap());
+        for batch in &mut all {
+            if numbers.below(if is_marker(batch) { markers } else { records }) == 0 {
+                expected.remove(&base_of(batch));
+                batch[62] ^= 1;
+            }
+        }
+        fs::write(log, all.concat()).unwrap();
+    }
+    (directory, expected)
+}
+
+/// Fails if a batch has another outcome than expected, and the report names no transaction that began at or before it.
+fn assert_named(partition: &Path, expected: &Outcomes, report: &str, seed: u64) {
+    let named = report
+        .lines()
+        .filter(|line| line.contains(" its "))
+        .filter_map(|line| line.split_once(" from offset ")?.1.split(' ').next()?.parse::<i64>().ok());
+    let (first_named, got) = (named.min(), outcomes(partition));
+    let first_changed = got.iter().find(|(offset, outcome)| expected[offset] != **outcome);
+    assert!(
+        first_changed.is_none_or(|(changed, _)| first_named.is_some_and(|named| named <= *changed)),
+        "seed {seed}: {first_changed:?}\n{report}"
+    );
+}
+
+#[test]
+fn a_repair_keeps_the_outcome_of_each_transaction() {
+    for seed in 0..scaled(40) {
+        let (directory, expected) = corrupted(seed);
+        // An earlier `reindex` must not erase what the broker's files know.
+        let before = if seed % 2 == 0 { ":" } else { "topicfs reindex data payments > /dev/null" };
+        let (status, report, said) = bash(directory.path(), &format!("{before}; {REPAIR}"));
+        assert_eq!(status, 0, "seed {seed}: {report}{said}");
+        assert!(outcomes(&directory.path().join("data/payments-0")) == expected, "seed {seed}: {report}");
+        let (_, kinds, _) = bash(directory.path(), "topicfs verify -q data | cut -f 5 | sort -u");
+        assert!(["", "hole\n"].contains(&&*kinds), "seed {seed}: {kinds}");
+    }
+}
+
+#[test]
+fn without_the_brokers_files_a_changed_outcome_is_reported() {
+    for seed in 0..scaled(24) {
+        let (directory, expected) = corrupted(seed);
+        let removed = ["*index", "*.txnindex", "*.snapshot", "*647.*index"][seed as usize % 4];
+        let script =
+            format!("rm data/payments-0/{removed}; {REPAIR} > report; s=$?; grep 'in doubt' report; exit $s");
+        let (status, doubts, _) = bash(directory.path(), &script);
+        assert_eq!(status, i32::from(!doubts.is_empty()), "seed {seed}");
+        // Without a single valid ABORT marker, nothing shows that a transaction index is missing.
+        let partition = directory.path().join("data/payments-0");
+        if removed != "*.txnindex" || outcomes(&partition).values().any(|marker| *marker == Some(0)) {
+            assert_named(&partition, &expected, &doubts, seed);
+        }
+        let (_, _, said) = bash(directory.path(), "topicfs cat --committed data payments > /dev/null");
+        assert_eq!(said.contains("may have lost its marker"), status == 1, "seed {seed}: {said}");
+    }
+}
+
+#[test]
+fn reindex_replaces_a_corrupt_transaction_index_and_warns_of_the_marker() {
+    let (directory, _) = corrupted(0);
+    let script = "printf XXXX | dd of=data/payments-0/00000000000000002590.txnindex conv=notrunc status=none
+        topicfs reindex data payments";
+    let (_, report, said) = bash(directory.path(), script);
+    assert!(report.contains("2590.txnindex (differed)"), "{report}");
+    assert_eq!(said.matches("may have lost its marker").count(), 1, "{said}");
+}
+
+#[test]
+fn salvage_names_the_transactions_whose_outcomes_change() {
+    for seed in 0..scaled(16) {
+        let (directory, expected) = corrupted(seed);
+        let (_, report, _) = bash(directory.path(), "topicfs salvage -o new data payments");
+        assert_named(&directory.path().join("new/payments-0"), &expected, &report, seed);
+    }
+}
