@@ -1,15 +1,16 @@
 //! A range of offsets that is read in turns. Each turn has a bounded output.
 //!
 //! A local log is split, so that each thread reads and checks its own bytes. A turn in a live cluster is one fetched answer,
-//! and the next one arrives while other partitions have theirs. An answer is split only if threads would be idle.
+//! and the next one arrives while other partitions have theirs. An answer is split only if it is compressed, and threads would be idle.
 
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::format::batch::Batch;
+use crate::format::batch::{Batch, Codec};
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
+use crate::log::batches::heads::first_header;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::{Collector, Ranges};
 use crate::log::segment::Segment;
@@ -227,7 +228,9 @@ impl Piece {
             return None;
         }
         let run = partition.fetch_segment(self.offsets()).ok().flatten()?;
-        Some([run].into())
+        // For uncompressed records, a second thread costs more in cache misses than it saves.
+        let header = first_header(&run.open().ok()?.0).ok()??;
+        (header.codec != Codec::None).then(|| [run].into())
     }
 
     /// Reads the next batches. `partitions` is the number of those that share the round.
@@ -296,7 +299,8 @@ impl Piece {
                 self.progress = Progress::Done;
             }
             // The next answer of a cluster arrives while the other partitions have their turns.
-            let needs_answer = stop == Stop::NextSegment || self.cursor.next > last;
+            // But if the previous turn has taken the answer's last batch, an empty turn would stop a merge for one more round.
+            let needs_answer = stop == Stop::NextSegment && turn.read_bytes > 0 || self.cursor.next > last;
             if !self.is_open() || is_full(work, turn) || self.is_fetched() && needs_answer {
                 return Ok(());
             }

@@ -205,7 +205,7 @@ fn long_log(numbers: &mut Numbers) -> Model {
             value: Value::Large(numbers.below(2 * value_bytes), seed as u64),
             headers: Vec::new(),
         }));
-        let (codec, gaps) = (Compression::None, [0; 3].map(|_| numbers.below(3) as i64));
+        let (codec, gaps) = (Compression::Lz4, [0; 3].map(|_| numbers.below(3) as i64));
         batches.push(match numbers.below(4) {
             0 => BatchPlan::Marker { producer, commits: numbers.below(3) > 0 },
             _ => BatchPlan::Data {
@@ -225,6 +225,7 @@ fn long_log(numbers: &mut Numbers) -> Model {
 
 #[test]
 fn threads_share_the_answers_of_a_cluster_and_give_the_same_records() {
+    let mut cuts = 0;
     for seed in 0..scaled(8) {
         let numbers = &mut Numbers::new(seed);
         let (log, directory) = (long_log(numbers), tempfile::tempdir().unwrap());
@@ -239,14 +240,16 @@ fn threads_share_the_answers_of_a_cluster_and_give_the_same_records() {
             "set -e -o pipefail; export TOPICFS_THREADS={} XDG_CACHE_HOME=$PWD
             for cache in empty full; do
                 RUST_LOG=topicfs::reader=trace topicfs cat --from {from} {flag} {} t/0 2> log | cmp - expected
-                grep -c 'another piece begins' log
+                cat log
             done",
             2 + numbers.below(7),
             cluster.spec()
         );
         let (status, output, said) = bash(directory.path(), &script);
         assert_eq!(status, 0, "seed {seed}: {output}{said}");
+        cuts += output.matches("another piece begins").count();
     }
+    assert!(cuts > 0);
 }
 
 /// Later segments are short, so their threads reach their gaps first.

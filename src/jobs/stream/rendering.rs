@@ -24,7 +24,7 @@ const ROUND_BYTES: usize = 32 << 20;
 const MIN_TURN_BYTES: usize = 8 << 10;
 const MAX_TURN_BYTES: usize = 2 << 20;
 /// Between two batches a turn ends sooner, since nothing has to be unpacked again.
-const USUAL_ROUND_BYTES: usize = 8 << 20;
+const USUAL_ROUND_BYTES: usize = 6 << 20;
 const MIN_USUAL_TURN_BYTES: usize = 16 << 10;
 /// Turns get this small with about 200 partitions. A single batch often exceeds that, so the number of waiting turns decides the memory.
 pub(super) const SMALL_TURN_BYTES: usize = 32 << 10;
