@@ -89,9 +89,9 @@ fn a_repair_keeps_the_outcome_of_each_transaction() {
 
 #[test]
 fn without_the_brokers_files_a_changed_outcome_is_reported() {
-    for seed in 0..scaled(24) {
+    for seed in 0..scaled(40) {
         let (directory, expected) = corrupted(seed);
-        let removed = ["*index", "*.txnindex", "*.snapshot", "*647.*index"][seed as usize % 4];
+        let removed = ["*index", "*.txnindex", "*.snapshot", "*647.*index", "*1294.*"][seed as usize % 5];
         let script =
             format!("rm data/payments-0/{removed}; {REPAIR} > report; s=$?; grep 'in doubt' report; exit $s");
         let (status, doubts, _) = bash(directory.path(), &script);

@@ -87,6 +87,14 @@ impl MarkerSearch {
         self.whole_from = Offset(i64::MAX);
     }
 
+    /// Notes that whole segments may be missing from this offset on, and with them the indexes that knew their aborts.
+    pub(crate) fn lose_segments(&mut self, from: Offset) {
+        for open in std::mem::take(&mut self.open).into_values() {
+            let in_doubt = self.end_before(open, from);
+            self.found.extend(in_doubt.map(|txn| LostMarker { txn, known: None }));
+        }
+    }
+
     pub(crate) fn add(&mut self, event: &TxnEvent) {
         let TxnEvent { kind, producer, epoch, offset, timestamp } = *event;
         let open = self.open.remove(&producer).and_then(|open| self.end_before(open, offset));

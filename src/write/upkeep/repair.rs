@@ -42,6 +42,8 @@ use crate::write::upkeep::reindex::{ReindexError, Sizes, settled_segments};
 
 /// Valid batches are written in pieces of about this size.
 const WRITE_BYTES: usize = 1 << 20;
+/// The size of an uncompressed record without key and value.
+const MIN_RECORD_BYTES: u64 = 7;
 
 /// The changes that a repair makes to a partition.
 pub(crate) struct Repair {
@@ -72,9 +74,12 @@ pub(crate) struct Loss {
     epoch: Option<LeaderEpoch>,
 }
 
+#[derive(Default)]
 struct LossSearch {
     losses: Vec<Loss>,
     markers: MarkerSearch,
+    /// The offset behind the segment's last valid batch.
+    next: Offset,
     /// The leader epoch of the last valid batch.
     epoch: Option<LeaderEpoch>,
 }
@@ -97,17 +102,26 @@ impl Repair {
         let known_ends =
             [&checkpoints.high_watermarks, &checkpoints.recovery_points].map(|all| all.get(name).copied());
         let known_end = known_ends.into_iter().flatten().chain(snapshots(directory)).max();
-        let mut search =
-            LossSearch { markers: MarkerSearch::new(&segments), losses: Vec::new(), epoch: None };
+        let (earlier, cleaned) = (Notes::read(directory)?.repairs, checkpoints.cleaned.get(name));
+        let mut search = LossSearch { markers: MarkerSearch::new(&segments), ..LossSearch::default() };
         let (mut corrupt_segments, mut lost_end) = (Vec::new(), None);
         for segment in segments.iter() {
             let known = search.losses.len();
-            if let Some(mut last) = search.read(segment)? {
-                let mut end = Some(segment.next_segment_offset());
-                if segment.is_active() {
-                    lost_end = known_end.filter(|end| *end > last.offsets.start);
-                    (end, last.is_open_ended) = (lost_end, lost_end.is_none() || !checkpoints.is_clean);
+            let mut last = search.read(segment)?;
+            let mut end = Some(segment.next_segment_offset());
+            if !segment.is_active() {
+                let may_end_early =
+                    end.as_ref() <= cleaned || earlier.iter().any(|loss| Some(loss.offsets.end) == end);
+                let most_offsets =
+                    last.as_ref().map_or(0, |last| last.bytes / MIN_RECORD_BYTES).cast_signed();
+                if !may_end_early && Some(search.next.plus(most_offsets)) < end {
+                    search.markers.lose_segments(search.next);
                 }
+            } else if let Some(last) = &mut last {
+                lost_end = known_end.filter(|end| *end > last.offsets.start);
+                (end, last.is_open_ended) = (lost_end, lost_end.is_none() || !checkpoints.is_clean);
+            }
+            if let Some(last) = last {
                 search.add(last, end);
             }
             corrupt_segments.extend((search.losses.len() > known).then(|| segment.clone()));
@@ -119,7 +133,7 @@ impl Repair {
             corrupt_segments,
             losses: search.losses,
             markers: search.markers.finish(),
-            earlier: Notes::read(directory)?.repairs,
+            earlier,
             epochs: read_epochs(directory),
             lost_end,
         })
@@ -259,7 +273,8 @@ impl OwnedDirectory {
 impl LossSearch {
     /// Adds the losses before the segment's last valid batch. Returns the one behind it, whose end isn't known yet.
     fn read(&mut self, segment: &Segment) -> Result<Option<Loss>, LogError> {
-        let (mut current, mut next, mut decoder) = (None::<Loss>, segment.min_offset(), Decoder::default());
+        let (mut current, mut decoder) = (None::<Loss>, Decoder::default());
+        self.next = segment.min_offset();
         each_entry(segment, |entry| {
             match entry {
                 Entry::Valid { batch, first_offset } => {
@@ -268,7 +283,7 @@ impl LossSearch {
                     }
                     TxnEvent::of(batch, &mut decoder, &segment.limits())
                         .inspect(|event| self.markers.add(event));
-                    (next, self.epoch) = (batch.header.last_offset.next(), batch.header.leader_epoch);
+                    (self.next, self.epoch) = (batch.header.last_offset.next(), batch.header.leader_epoch);
                 }
                 Entry::Corrupt(damage) => {
                     let loss = current.get_or_insert_with(|| Loss {
@@ -276,7 +291,7 @@ impl LossSearch {
                         position: damage.position,
                         bytes: 0,
                         cause: damage.fault.to_string(),
-                        offsets: next..next,
+                        offsets: self.next..self.next,
                         is_open_ended: false,
                         epoch: self.epoch,
                     });
