@@ -17,8 +17,10 @@ use std::sync::Arc;
 use crate::format::control::ControlType;
 use crate::log::derived::saved::{snapshot_entries, snapshots};
 use crate::log::segment::Segment;
+use crate::log::transactions::carried;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
-use crate::log::transactions::{OpenTxn, TransactionOutcomes, carried, lacks_indexes};
+use crate::log::transactions::outcomes::{OpenTxn, TransactionOutcomes};
+use crate::log::transactions::scanned::lacks_indexes;
 use crate::units::{Offset, ProducerId};
 
 /// A transaction whose marker is lost, or may be.
