@@ -99,7 +99,8 @@ fn print(args: &RecoverArgs, name: &TopicPartition, repair: &Repair) {
     }
     for marker in &repair.markers {
         match marker.known {
-            Some((_, offset)) => println!("  marker: {marker}, and gets a new one at offset {offset}"),
+            Some(_) if marker.is_in_log => println!("  committed: {marker}"),
+            Some((_, offset)) => println!("  marker: {marker}; the new one has offset {offset}"),
             None => println!("  in doubt: {marker}"),
         }
     }
@@ -123,6 +124,7 @@ fn json_of(repair: &Repair, is_executed: bool) -> Value {
             "first_offset": marker.txn.first,
             "marker": marker.known.map(|(control, _)| control.to_string()),
             "marker_offset": marker.known.map(|(_, offset)| offset),
+            "marker_is_new": marker.known.is_some() && !marker.is_in_log,
         })
     });
     json!({"executed": is_executed, "losses": Vec::from_iter(losses), "transactions": Vec::from_iter(transactions)})

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::common::kafka::{Brokers, Kafka};
+use crate::common::mounted::wait_until;
 use crate::common::script::bash;
 
 const PROPERTIES: &str = "broker.session.timeout.ms=20000\nlog.retention.ms=-1\nlog.roll.hours=1000000\n\
@@ -29,9 +30,7 @@ fn consumers_get_the_same_records_after_lost_markers_and_a_replaced_replica() {
         kafka.run(&["create", boot, topic, replicas]);
         kafka.run(&["transact", boot, topic, "3"]);
         // The coordinator writes the last marker after it has answered the producer.
-        while kafka.run(&["offsets", boot, topic])["latest"] != 12 {
-            std::thread::sleep(std::time::Duration::from_millis(50));
-        }
+        wait_until("the last marker", || kafka.run(&["offsets", boot, topic])["latest"] == 12);
     }
     let before = TOPICS.map(|topic| committed(&mut kafka, boot, topic));
     assert!(before.iter().all(|records| records.len() == 6), "{before:?}");

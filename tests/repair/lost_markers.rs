@@ -1,6 +1,6 @@
 //! A corrupt batch may be a transaction's marker. No command changes the outcome of a transaction without a word.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -59,18 +59,20 @@ fn corrupted(seed: u64) -> (TempDir, Outcomes) {
     (directory, expected)
 }
 
-/// Fails if a batch has another outcome than expected, and the report names no transaction that began at or before it.
+/// Fails if a batch has another outcome than expected, and the report doesn't name its transaction.
 fn assert_named(partition: &Path, expected: &Outcomes, report: &str, seed: u64) {
-    let named = report
-        .lines()
-        .filter(|line| line.contains(" its "))
-        .filter_map(|line| line.split_once(" from offset ")?.1.split(' ').next()?.parse::<i64>().ok());
-    let (first_named, got) = (named.min(), outcomes(partition));
-    let first_changed = got.iter().find(|(offset, outcome)| expected[offset] != **outcome);
-    assert!(
-        first_changed.is_none_or(|(changed, _)| first_named.is_some_and(|named| named <= *changed)),
-        "seed {seed}: {first_changed:?}\n{report}"
-    );
+    let (got, mut named) = (outcomes(partition), BTreeSet::new());
+    for batch in logs(partition).flat_map(|log| batches(&fs::read(log).unwrap())) {
+        let (offset, producer) = (base_of(&batch), i64::from_be_bytes(batch[43..51].try_into().unwrap()));
+        if is_marker(&batch) {
+            named.remove(&producer);
+        } else if report.contains(&format!("producer {producer} from offset {offset} on ")) {
+            named.insert(producer);
+        } else {
+            let is_same = got[&offset] == expected[&offset];
+            assert!(is_same || named.contains(&producer), "seed {seed}: offset {offset}\n{report}");
+        }
+    }
 }
 
 #[test]
@@ -89,21 +91,48 @@ fn a_repair_keeps_the_outcome_of_each_transaction() {
 
 #[test]
 fn without_the_brokers_files_a_changed_outcome_is_reported() {
-    for seed in 0..scaled(40) {
+    let accidents = [
+        "rm *index",
+        "rm *.txnindex",
+        "rm *.snapshot",
+        "rm *647.*index",
+        "rm *1294.*",
+        "rm *000.txnindex",
+        "truncate -s 0 *647.txnindex",
+        "truncate -s 68 *.txnindex",
+        "rm *.txnindex; topicfs reindex .. payments >&2",
+    ];
+    for seed in 0..scaled(72) {
         let (directory, expected) = corrupted(seed);
-        let removed = ["*index", "*.txnindex", "*.snapshot", "*647.*index", "*1294.*"][seed as usize % 5];
-        let script =
-            format!("rm data/payments-0/{removed}; {REPAIR} > report; s=$?; grep 'in doubt' report; exit $s");
-        let (status, doubts, _) = bash(directory.path(), &script);
-        assert_eq!(status, i32::from(!doubts.is_empty()), "seed {seed}");
-        // Without a single valid ABORT marker, nothing shows that a transaction index is missing.
-        let partition = directory.path().join("data/payments-0");
-        if removed != "*.txnindex" || outcomes(&partition).values().any(|marker| *marker == Some(0)) {
-            assert_named(&partition, &expected, &doubts, seed);
-        }
+        let accident = accidents[seed as usize % accidents.len()];
+        let (status, report, _) =
+            bash(directory.path(), &format!("(cd data/payments-0; {accident}); {REPAIR}"));
+        assert_eq!(status, i32::from(report.contains("in doubt")), "seed {seed}: {report}");
+        assert_named(&directory.path().join("data/payments-0"), &expected, &report, seed);
         let (_, _, said) = bash(directory.path(), "topicfs cat --committed data payments > /dev/null");
         assert_eq!(said.contains("may have lost its marker"), status == 1, "seed {seed}: {said}");
     }
+}
+
+#[test]
+fn a_commit_that_rests_on_a_missing_index_is_named_to_its_readers() {
+    let directory = sample::data();
+    let log = directory.path().join("data/payments-0/00000000000000000000.log");
+    let mut all = batches(&fs::read(&log).unwrap());
+    all.iter_mut().filter(|batch| is_marker(batch) && batch[69] == 0).for_each(|abort| abort[62] ^= 1);
+    fs::write(&log, all.concat()).unwrap();
+    fs::remove_file(log.with_extension("txnindex")).unwrap();
+    let script =
+        format!("cp -r data/payments-0 before; {REPAIR}; topicfs cat --committed data payments > /dev/null");
+    let (_, report, said) = bash(directory.path(), &script);
+    assert_eq!(
+        [&report, &said].map(|text| text.matches("no .txnindex has its abort").count()),
+        [8, 8],
+        "{report}"
+    );
+    let compare =
+        "set -e; for file in before/*.txnindex before/*.snapshot; do cmp $file q/payments-0/${file#*/}; done";
+    assert_eq!(bash(directory.path(), compare).0, 0);
 }
 
 #[test]
@@ -122,5 +151,9 @@ fn salvage_names_the_transactions_whose_outcomes_change() {
         let (directory, expected) = corrupted(seed);
         let (_, report, _) = bash(directory.path(), "topicfs salvage -o new data payments");
         assert_named(&directory.path().join("new/payments-0"), &expected, &report, seed);
+        if report.contains("`topicfs recover --repair` on a copy") {
+            bash(directory.path(), "cp -a data copy; topicfs recover --repair payments --quarantine q copy");
+            assert!(outcomes(&directory.path().join("copy/payments-0")) == expected, "seed {seed}");
+        }
     }
 }

@@ -456,10 +456,11 @@ impl<'a> Copier<'a> {
         if self.unbounded.is_some() {
             self.markers.lose_end();
         }
-        for marker in std::mem::take(&mut self.markers).finish() {
+        for marker in std::mem::take(&mut self.markers).finish(self.end) {
             let remedy = ", so consumers may see another outcome. `topicfs recover --repair` on a copy of the source \
                           writes the marker again";
-            self.notes.push(format!("{marker}{}", marker.known.map_or("", |_| remedy)));
+            let can_be_written = marker.known.is_some() && !marker.is_in_log;
+            self.notes.push(format!("{marker}{}", if can_be_written { remedy } else { "" }));
         }
     }
 

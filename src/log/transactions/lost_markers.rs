@@ -8,6 +8,9 @@
 //! | an index or the newest producer snapshot shows that it has ended in another way | a COMMIT, at any of the lost offsets |
 //!
 //! Other lost COMMIT markers don't matter, since the producer's next COMMIT has the same effect.
+//!
+//! No file proves a commit: a segment without aborts has no transaction index, and neither has one whose index was deleted. So the
+//! search returns each transaction that spans lost offsets and counts as committed, even if its marker is valid.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,8 +30,22 @@ use crate::units::{Offset, ProducerId};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LostMarker {
     pub(crate) txn: OpenTxn,
-    /// The type of the marker, and a lost offset for it. `None` if the files don't tell.
+    /// The valid batches that the marker decides lie before this offset.
+    pub(crate) end: Offset,
+    /// The type of the marker, and an offset for it. `None` if the files don't tell.
     pub(crate) known: Option<(ControlType, Offset)>,
+    /// Whether `known` is the producer's next valid marker. Otherwise its offset is a lost one.
+    pub(crate) is_in_log: bool,
+}
+
+impl LostMarker {
+    const fn in_doubt(txn: OpenTxn, end: Offset) -> Self {
+        Self { txn, end, known: None, is_in_log: false }
+    }
+
+    pub(crate) const fn is_abort(&self) -> bool {
+        matches!(self.known, Some((ControlType::Abort, _)))
+    }
 }
 
 /// Takes the valid batches and the lost offsets of a log, in their order.
@@ -48,8 +65,6 @@ pub(crate) struct MarkerSearch {
     /// The lost offsets that have a marker already.
     taken: BTreeSet<Offset>,
     found: Vec<LostMarker>,
-    /// The transactions that span lost offsets, and end with a valid marker.
-    spanning: Vec<OpenTxn>,
 }
 
 impl MarkerSearch {
@@ -93,7 +108,7 @@ impl MarkerSearch {
     pub(crate) fn lose_segments(&mut self, from: Offset) {
         for open in std::mem::take(&mut self.open).into_values() {
             let in_doubt = self.end_before(open, from);
-            self.found.extend(in_doubt.map(|txn| LostMarker { txn, known: None }));
+            self.found.extend(in_doubt.map(|txn| LostMarker::in_doubt(txn, from)));
         }
     }
 
@@ -106,28 +121,38 @@ impl MarkerSearch {
                 self.open.insert(producer, (open.unwrap_or(begun), offset));
             }
             (_, Some(txn)) => {
-                self.lacks_aborts |=
-                    kind == TxnEventKind::Abort && !self.aborted.contains_key(&(producer, offset));
-                self.spanning.extend(Some(txn).filter(|txn| txn.first < self.whole_from));
+                let is_abort = kind == TxnEventKind::Abort;
+                self.lacks_aborts |= is_abort && !self.aborted.contains_key(&(producer, offset));
+                if txn.first < self.whole_from {
+                    let control = if is_abort { ControlType::Abort } else { ControlType::Commit };
+                    self.found.push(LostMarker {
+                        txn,
+                        end: offset,
+                        known: Some((control, offset)),
+                        is_in_log: true,
+                    });
+                }
             }
             (_, None) => {}
         }
     }
 
-    /// Returns the lost markers, in the order in which their transactions began.
-    pub(crate) fn finish(mut self) -> Vec<LostMarker> {
+    /// Returns the lost markers, in the order in which their transactions began. The valid batches lie before `end`.
+    pub(crate) fn finish(mut self, end: Offset) -> Vec<LostMarker> {
         for open in std::mem::take(&mut self.open).into_values() {
             let spanning = self.end_before(open, Offset(i64::MAX)).filter(|txn| txn.first < self.whole_from);
             // A snapshot behind all losses confirms that the transaction is open.
             let in_doubt = spanning.filter(|_| self.snapshot.0 < self.whole_from);
-            self.found.extend(in_doubt.map(|txn| LostMarker { txn, known: None }));
+            self.found.extend(in_doubt.map(|txn| LostMarker::in_doubt(txn, end)));
         }
-        if self.lacks_aborts {
-            self.found.extend(self.spanning.iter().map(|txn| LostMarker { txn: *txn, known: None }));
-            for marker in &mut self.found {
-                marker.known.take_if(|(control, _)| *control == ControlType::Commit);
+        for marker in &mut self.found {
+            marker.end = marker.end.min(end);
+            if self.lacks_aborts && (marker.is_in_log || !marker.is_abort()) {
+                *marker = LostMarker::in_doubt(marker.txn, marker.end);
             }
         }
+        // The index has confirmed where these transactions began.
+        self.found.retain(|marker| !(marker.is_in_log && marker.is_abort()));
         self.found.sort_unstable_by_key(|marker| marker.txn.first);
         self.found
     }
@@ -152,7 +177,8 @@ impl MarkerSearch {
             }
             None => return Some(txn),
         };
-        self.found.push(LostMarker { txn, known });
+        let end = lost.first().map_or(next, |lost| lost.start);
+        self.found.push(LostMarker { txn, end, known, is_in_log: false });
         None
     }
 }
@@ -160,11 +186,13 @@ impl MarkerSearch {
 impl fmt::Display for LostMarker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the transaction of producer {} from offset {} on ", self.txn.producer.0, self.txn.first)?;
-        match self.known {
-            Some((control, _)) => write!(f, "has lost its {control} marker"),
-            None => f.write_str(
-                "may have lost its marker, and then the producer's next marker commits or aborts it",
-            ),
-        }
+        f.write_str(match self.known {
+            Some((ControlType::Abort, _)) => "has lost its ABORT marker",
+            Some(_) if self.is_in_log => {
+                "spans lost offsets, and counts as committed since no .txnindex has its abort"
+            }
+            Some(_) => "has lost its marker, which counts as a COMMIT since no .txnindex has its abort",
+            None => "may have lost its marker, and then the producer's next marker commits or aborts it",
+        })
     }
 }

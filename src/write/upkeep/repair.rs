@@ -2,7 +2,7 @@
 //!
 //! | step | after a crash in this step, the log has |
 //! |---|---|
-//! | copy the corrupt segments to the quarantine | its old segments |
+//! | copy the corrupt segments, and the files that know lost markers, to the quarantine | its old segments |
 //! | save the losses in the partition's notes | its old segments, and warnings for readers |
 //! | write the valid batches and the lost markers to a temporary file | its old segments |
 //! | if the log's last batches are corrupt, add an empty segment at its known end | the same records, and never reuses their offsets |
@@ -20,7 +20,7 @@ use std::time::UNIX_EPOCH;
 
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::batch_builder::{self, BatchProducer};
-use crate::format::names::FileType;
+use crate::format::names::{FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::batches::scan::{Damage, Fault, Step};
@@ -32,6 +32,7 @@ use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
 use crate::log::transactions::events::TxnEvent;
 use crate::log::transactions::{LostMarker, MarkerSearch};
+use crate::storage::files;
 use crate::storage::files::disk::{self, Disk};
 use crate::units::{LeaderEpoch, Offset, Position, Timestamp, TopicPartition};
 use crate::write::append::active::write_empty;
@@ -132,7 +133,7 @@ impl Repair {
             directory: directory.to_owned(),
             corrupt_segments,
             losses: search.losses,
-            markers: search.markers.finish(),
+            markers: search.markers.finish(search.next),
             earlier,
             epochs: read_epochs(directory),
             lost_end,
@@ -149,12 +150,11 @@ impl Repair {
             let offsets = loss.offsets.start..loss.offsets.end.max(loss.offsets.start.next());
             Some(notes::Loss { offsets, cause: format!("a repair has left out {}", loss.lost_offsets()?) })
         });
-        let doubts = self.in_doubt().map(|marker| {
-            // The transaction may reach up to any later loss.
-            let end =
-                self.losses.last().map_or(marker.txn.first, |loss| loss.offsets.end.max(marker.txn.first));
-            notes::Loss { offsets: marker.txn.first..end.next(), cause: marker.to_string() }
-        });
+        let doubts = self
+            .markers
+            .iter()
+            .filter(|marker| !marker.is_abort())
+            .map(|marker| notes::Loss { offsets: marker.txn.first..marker.end, cause: marker.to_string() });
         let mut notes = Notes::default();
         notes.repairs.extend(self.earlier.iter().cloned().chain(losses).chain(doubts));
         notes.repairs.sort_by_key(|loss| loss.offsets.start);
@@ -170,6 +170,12 @@ impl Repair {
         for segment in &self.corrupt_segments {
             let (len, name) = (segment.stored_len()?, segment.file_name());
             originals.push(CutBytes { path: &segment.path, position: Position(0), len, name });
+        }
+        // The repair rebuilds these files, and their old contents are the only witnesses of lost markers.
+        let witnesses = if self.markers.is_empty() { Vec::new() } else { witnesses_in(&self.directory)? };
+        for (path, name) in &witnesses {
+            let len = path.metadata().map_err(|error| LogError::io(path, "read", error))?.len();
+            originals.push(CutBytes { path, position: Position(0), len, name: name.clone() });
         }
         cut_bytes::save(disk, quarantine, &self.directory, originals.into_iter()).map(drop)
     }
@@ -312,6 +318,14 @@ impl LossSearch {
         }
         self.losses.push(loss);
     }
+}
+
+/// Returns the paths and names of a partition's transaction indexes and producer snapshots.
+fn witnesses_in(directory: &Path) -> Result<Vec<(PathBuf, String)>, LogError> {
+    let is_witness = |file: SegmentFile| matches!(file.file_type, FileType::TxnIndex | FileType::Snapshot);
+    let all = files::list(directory)?
+        .filter_map(|entry| Some((entry.path(), entry.file_name().into_string().ok()?)));
+    Ok(all.filter(|(_, name)| SegmentFile::parse(name).is_some_and(is_witness)).collect())
 }
 
 /// A batch is valid if the scanner accepts it and all its records can be read. One above the size limits is an error.
