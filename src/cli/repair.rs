@@ -99,7 +99,7 @@ fn print(args: &RecoverArgs, name: &TopicPartition, repair: &Repair) {
     }
     for marker in &repair.markers {
         match marker.known {
-            Some(_) if marker.is_in_log => println!("  committed: {marker}"),
+            Some(_) if marker.is_in_log => println!("  assumed: {marker}"),
             Some((_, offset)) => println!("  marker: {marker}; the new one has offset {offset}"),
             None => println!("  in doubt: {marker}"),
         }

@@ -125,9 +125,10 @@ fn a_commit_that_rests_on_a_missing_index_is_named_to_its_readers() {
     let script =
         format!("cp -r data/payments-0 before; {REPAIR}; topicfs cat --committed data payments > /dev/null");
     let (_, report, said) = bash(directory.path(), &script);
+    // Eight transactions have lost their markers, and one of the other producer spans a loss.
     assert_eq!(
         [&report, &said].map(|text| text.matches("no .txnindex has its abort").count()),
-        [8, 8],
+        [9, 9],
         "{report}"
     );
     let compare =

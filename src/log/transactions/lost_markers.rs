@@ -10,7 +10,7 @@
 //! Other lost COMMIT markers don't matter, since the producer's next COMMIT has the same effect.
 //!
 //! No file proves a commit: a segment without aborts has no transaction index, and neither has one whose index was deleted. So the
-//! search returns each transaction that spans lost offsets and counts as committed, even if its marker is valid.
+//! search returns each transaction that spans lost offsets, even if its marker is valid. An index may also have been rebuilt since the loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -151,8 +151,6 @@ impl MarkerSearch {
                 *marker = LostMarker::in_doubt(marker.txn, marker.end);
             }
         }
-        // The index has confirmed where these transactions began.
-        self.found.retain(|marker| !(marker.is_in_log && marker.is_abort()));
         self.found.sort_unstable_by_key(|marker| marker.txn.first);
         self.found
     }
@@ -187,6 +185,9 @@ impl fmt::Display for LostMarker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the transaction of producer {} from offset {} on ", self.txn.producer.0, self.txn.first)?;
         f.write_str(match self.known {
+            Some((ControlType::Abort, _)) if self.is_in_log => {
+                "spans lost offsets, and counts as aborted since a .txnindex has its abort"
+            }
             Some((ControlType::Abort, _)) => "has lost its ABORT marker",
             Some(_) if self.is_in_log => {
                 "spans lost offsets, and counts as committed since no .txnindex has its abort"
