@@ -76,6 +76,7 @@ def measure_year(bench: Bench) -> None:
         hour = (f"--from=@{year.time_of(run) // 1000}", f"--to=@{(year.time_of(run) + HOUR_MS) // 1000}")
         bench.measure(f"last record of {source}", "tail", "-n1", source, "orders")
         bench.measure(f"one hour of {source}", "cat", *hour, source, "orders")
+    bench.measure("last record before an accident", "tail", "-n1", f"{BACKUP}/history-to-{year.runs + bench.added - 1}", "orders")
     bench.measure("the newest 24 runs of --list", "backup", "--list", "-olast_runs=24", BACKUP)
     bench.take_run("a run 11 hours later", ("faketime", "-m", "-f", "+11h"))
     bench.take_run("a run with a slice of the check", ("faketime", "-m", "-f", "+12h"))

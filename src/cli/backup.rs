@@ -27,12 +27,12 @@ use crate::jobs::shard::Shard;
 use crate::log::archive::Access;
 use crate::log::backup::directory::Writers;
 use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::{Check, Keep, Run, Summary};
+use crate::log::backup::manifest::{Check, Keep, Run, ShorterKeep, Summary};
 use crate::log::backup::names::{RunNumber, shown_run};
-use crate::log::backup::opening::Wanted;
+use crate::log::backup::opening::View;
 use crate::log::backup::store::Store;
 use crate::log::backup::survey::ranges_of;
-use crate::log::backup::topics::SourceLoss;
+use crate::log::backup::topics::{LossKind, SourceLoss};
 use crate::mount::sys;
 use crate::net::s3::writing::Encryption;
 use crate::opened::source::OpenedSource;
@@ -40,6 +40,8 @@ use crate::reader::opening::{archive_access, open_uncached};
 use crate::storage::files;
 use crate::view::formats::record_json::iso;
 use crate::view::reports::coordinators::files::push_json_line;
+
+const CANCELLING: &str = "A run with a longer --keep cancels that";
 
 /// A run for `--json`.
 #[derive(Serialize)]
@@ -55,6 +57,12 @@ struct Line<'a> {
     checked_ms: Option<i64>,
     /// The losses that this run noticed. The losses of a removed run are listed with the next kept run.
     source_losses: Vec<&'a SourceLoss>,
+    /// Likewise, the topics that were deleted or hidden.
+    gone_topics: Vec<&'a str>,
+    /// A shorter `--keep` that waits for the end of its grace period.
+    waiting_keep: Option<ShorterKeep>,
+    /// The number of files in cold storage at the last check.
+    cold_files: usize,
     #[serde(flatten)]
     summary: &'a Summary,
 }
@@ -98,7 +106,8 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     print_faults("not saved", &faults);
     report_spared(&run.kept);
     report_shorter_keep(args, &run, &endangered_runs);
-    let new_losses = Vec::from_iter(topics.source_losses.iter().filter(|loss| loss.noticed_by == run.number));
+    let mut new_losses = topics.recoverable_losses(&Kept::ALL);
+    new_losses.retain(|loss| loss.noticed_by == run.number);
     source_losses::report(&new_losses, &topics, &run.kept, &store.root);
     source_losses::report_last_states(&topics, &run.kept);
     print_runs(args, std::slice::from_ref(&run), run.check.as_ref(), &new_losses);
@@ -145,12 +154,19 @@ fn report_shard(args: &BackupArgs, shard: Shard, uploaded: &Uploaded) -> ExitCod
 pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let (store, access) = open_store(args, &args.source)?;
     let store = Arc::new(store);
-    let Listing { runs, check, kept, topics, errors } = listing::list(&store, access.runs, access.as_of)?;
-    let losses = Vec::from_iter(topics.recoverable_losses(&kept));
+    let Listing { runs, check, keep, kept, topics, errors } =
+        listing::list(&store, access.runs, access.as_of)?;
+    let losses = topics.recoverable_losses(&kept);
     print_runs(args, &runs, check.as_ref(), &losses);
     if !args.json {
         source_losses::report(&losses, &topics, &kept, &store.root);
         source_losses::report_last_states(&topics, &kept);
+        if let Some((shorter, sentence)) = describe_shorter_keep(keep) {
+            let since = columns::cell(iso(shorter.since_ms.0));
+            eprintln!(
+                "topicfs: {sentence}, and has waited since {since}. After its grace period, it removes the older runs of all topics. {CANCELLING}"
+            );
+        }
     }
     for former in topics.former.iter().filter(|former| former.is_whole() && !args.json) {
         let time = columns::cell(iso(former.last_run.time_ms.0));
@@ -189,6 +205,7 @@ fn print_plan(args: &BackupArgs, plan: &Plan) {
             "deleted_files": plan.due.count(),
             "deleted_bytes": plan.due.bytes(),
             "waiting_bytes": plan.waiting_bytes,
+            "removed_losses": plan.removed_losses,
         });
         return result_bytes(format!("{line}\n"));
     }
@@ -205,6 +222,11 @@ fn print_plan(args: &BackupArgs, plan: &Plan) {
             with_unit(plan.waiting_bytes)
         );
     }
+    if !plan.removed_losses.is_empty() {
+        let losses = source_losses::describe(&plan.removed_losses);
+        text +=
+            &format!("last copy:    only the removed runs have records that the source has lost: {losses}\n");
+    }
     result_bytes(text);
 }
 
@@ -217,16 +239,21 @@ fn report_spared(kept: &Kept) {
     }
 }
 
-fn report_shorter_keep(args: &BackupArgs, run: &Run, endangered: &[RunNumber]) {
-    let Some(Keep { period_ms, shorter: Some(shorter) }) = run.keep else { return };
+/// Returns the `--keep` that waits, and the beginning of a sentence about it.
+fn describe_shorter_keep(keep: Option<Keep>) -> Option<(ShorterKeep, String)> {
+    let Keep { period_ms, shorter: Some(shorter) } = keep? else { return None };
     let flag = |ms: u64| format!("--keep {}", columns::duration((ms / 1000).cast_signed()));
+    let earlier = period_ms
+        .map_or_else(|| "the age of this backup".to_owned(), |ms| format!("the earlier {}", flag(ms)));
+    Some((shorter, format!("{} is shorter than {earlier}", flag(shorter.period_ms))))
+}
+
+fn report_shorter_keep(args: &BackupArgs, run: &Run, endangered: &[RunNumber]) {
+    let Some((shorter, sentence)) = describe_shorter_keep(run.keep) else { return };
     let grace_ms = i64::try_from(args.grace.as_millis()).unwrap_or(i64::MAX);
     eprintln!(
-        "topicfs: {} is shorter than {}, so it waits until {}. Then it will remove the older runs of all topics (so far: {}). \
-         A run with a longer --keep cancels that, and --prune --execute does it now",
-        flag(shorter.period_ms),
-        period_ms
-            .map_or_else(|| "the age of this backup".to_owned(), |ms| format!("the earlier {}", flag(ms))),
+        "topicfs: {sentence}, so it waits until {}. Then it will remove the older runs of all topics (so far: {}). \
+         {CANCELLING}, and --prune --execute does it now",
         columns::cell(iso(shorter.since_ms.0.saturating_add(grace_ms))),
         numbers(endangered)
     );
@@ -253,7 +280,7 @@ fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<(Store, Access)>
     }?;
     let access = archive_access(&config.options);
     let mut store = access.store(Path::new(&place))?;
-    for view in store.root.ancestors().filter(|path| Wanted::parse(files::name_of(path)).is_some()) {
+    for view in store.root.ancestors().filter(|path| View::parse(files::name_of(path)).is_some()) {
         let root = files::directory_of(view);
         // Another prefix may have such a name, and its user no right above it.
         let is_view = access.store(root).and_then(|above| above.is_backup()).unwrap_or(false);
@@ -294,12 +321,14 @@ fn check_apart(source: &OpenedSource, store: &Store) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_runs(args: &BackupArgs, runs: &[Run], last_check: Option<&Check>, losses: &[&SourceLoss]) {
+fn print_runs(args: &BackupArgs, runs: &[Run], last_check: Option<&Check>, losses: &[SourceLoss]) {
     let last_check = last_check.or_else(|| runs.iter().rev().find_map(|run| run.check.as_ref()));
-    let mut losses = losses.to_vec();
-    let lines = runs.iter().map(|Run { number, times, check, summary, .. }| {
+    let mut losses = Vec::from_iter(losses);
+    let lines = runs.iter().map(|Run { number, times, check, keep, summary, .. }| {
         let damaged = last_check.is_some_and(|check| check.is_damaged(*number));
         let checked_ms = check.as_ref().map(|check| check.time_ms.0);
+        let noticed = losses.extract_if(.., |loss| loss.noticed_by <= *number);
+        let (gone, source_losses) = noticed.partition::<Vec<_>, _>(|loss| loss.kind == LossKind::Gone);
         Line {
             run: *number,
             time: iso(times.own().0),
@@ -308,7 +337,10 @@ fn print_runs(args: &BackupArgs, runs: &[Run], last_check: Option<&Check>, losse
             damaged,
             checked: checked_ms.and_then(iso),
             checked_ms,
-            source_losses: losses.extract_if(.., |loss| loss.noticed_by <= *number).collect(),
+            source_losses,
+            gone_topics: gone.into_iter().map(|loss| loss.topic.as_str()).collect(),
+            waiting_keep: keep.and_then(|keep| keep.shorter),
+            cold_files: check.as_ref().map_or(0, |check| check.cold_files),
             summary,
         }
     });

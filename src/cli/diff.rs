@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 
 use super::args::{DiffArgs, ReportFormat};
+use super::diff_pairs::{Pairing, check_apart};
 use super::diff_records;
 use super::messages::counted;
 use super::named::{Named, Partitions};
@@ -17,6 +18,7 @@ use crate::catalog::Catalog;
 use crate::config::Caller;
 use crate::inspect::diff::exchange::PredictedTruncation;
 use crate::inspect::diff::{Comparison, Copy, Count, Divergence};
+use crate::jobs::observer::path_of;
 use crate::log::LogError;
 use crate::log::derived::epochs::Epochs;
 use crate::log::partition::Partition;
@@ -35,23 +37,29 @@ const NAMES: [&str; 2] = ["A", "B"];
 /// # Errors
 /// If the command can't run.
 pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
-    let named = Named::new(&args.partitions)?;
-    let sides = open_both(args)?;
+    run_renamed(args, &[])
+}
+
+/// `renames` are the values of `--rename`.
+pub(super) fn run_renamed(args: &DiffArgs, renames: &[String]) -> anyhow::Result<ExitCode> {
+    let pairing = Pairing::new(args, renames)?;
+    let named = &pairing.named;
+    let sides = open_both(args, &pairing)?;
     for run in sides.iter().filter_map(|(source, _)| source.backup()) {
-        source_losses::report_of_run(run, &named);
+        source_losses::report_of_run(run, named);
     }
     if args.ignore_offsets {
         return diff_records::run(
             args,
-            &named,
+            &pairing,
             &sides.map(|(source, options)| opening::uncached(source, options)),
         );
     }
     let sources = sides.map(|(source, _)| source);
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
-    let [a, b] = sources.each_ref().map(|source| partitions(source, &named));
-    let advice = |name: &str| sources.iter().find_map(|source| source.rescue_advice(name));
-    named.check(a.values().chain(b.values()).map(|partition| &partition.name), advice)?;
+    let everything = Named::new(&[])?;
+    let [a, b] = pairing.select(sources.each_ref(), |source| partitions(source, &everything))?;
+    check_apart(args, sources.each_ref(), [&a, &b])?;
     for source in sources.iter().filter(|source| source.data_directories().next().is_some()) {
         named.warn_of_abandoned(source, "not compared");
     }
@@ -84,17 +92,19 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// `as_of` applies to each source that is a backup, and at least one must be.
-fn open_both(args: &DiffArgs) -> anyhow::Result<[(Catalog, Options); 2]> {
+fn open_both(args: &DiffArgs, pairing: &Pairing) -> anyhow::Result<[(Catalog, Options); 2]> {
     let common = args.options.load(Caller::Person)?;
-    let open = |spec: &str| {
+    let open = |spec: &str, topics: &[String]| {
         let (spec, config) = args.options.resolve(spec, &common)?;
         let mut options = config.into_owned().options;
-        super::paths::want_only(&mut options, &args.partitions);
+        super::paths::want_only(&mut options, topics);
         let access = opening::archive_access(&options);
         options.archives.as_of.take_if(|_| common.options.archives.as_of.is_some());
         anyhow::Ok((options.open_source(&spec, &access)?, options))
     };
-    let sides = [open(&args.a)?, open(&args.b)?];
+    let in_b = |name: &String| pairing.renames.new_name(name.split('/').next().unwrap_or(name));
+    let sides =
+        [open(&args.a, &args.partitions)?, open(&args.b, &Vec::from_iter(args.partitions.iter().map(in_b)))?];
     if sides.iter().all(|(source, _)| source.backup().is_none()) {
         common.options.archives.refuse_as_of()?;
     }
@@ -120,7 +130,7 @@ fn report(
     };
     let compared = Comparison::new(a, b)?;
     let text = match format {
-        ReportFormat::Text => text_of(name, &compared, specs, &[a, b].map(path)),
+        ReportFormat::Text => text_of(name, &compared, specs, [a, b]),
         ReportFormat::Json => line(json_of(name, &compared)),
     };
     Ok((text, compared.are_equal()))
@@ -161,7 +171,8 @@ fn path(partition: &Partition) -> String {
     format!("{}/{}", partition.name.topic, partition.label)
 }
 
-fn text_of(name: &str, compared: &Comparison, specs: [&str; 2], paths: &[String; 2]) -> String {
+fn text_of(name: &str, compared: &Comparison, specs: [&str; 2], copies: [&Partition; 2]) -> String {
+    let paths = copies.map(path);
     let mut text = format!("{name}: {}\n", headline(compared));
     let same = &compared.same;
     if !compared.are_equal() && !same.is_empty() {
@@ -213,7 +224,11 @@ fn text_of(name: &str, compared: &Comparison, specs: [&str; 2], paths: &[String;
             let cut = cut(own, &compared.copies[which], predicted);
             let _ = writeln!(text, "  if {leader} leads: {cut}");
             if let Some(offset) = compared.hidden_from(predicted) {
-                let command = format!("topicfs truncate {} {name} --to {offset}", specs[which]);
+                let command = format!(
+                    "topicfs truncate {} {} --to {offset}",
+                    specs[which],
+                    path_of(&copies[which].name)
+                );
                 let _ = writeln!(
                     text,
                     "    not enough, since the leader epochs don't show the divergence: {command}"

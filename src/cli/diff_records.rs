@@ -7,6 +7,7 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 
 use super::args::{DiffArgs, ReportFormat};
+use super::diff_pairs::{Pairing, check_apart};
 use super::job::Interruption;
 use super::messages::{counted, result_bytes};
 use super::named::{Named, Partitions};
@@ -21,10 +22,15 @@ use crate::opened::source::OpenedSource;
 use crate::opened::topic_gaps;
 use crate::units::printable::escape_json;
 
-pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[OpenedSource; 2]) -> anyhow::Result<ExitCode> {
+pub(super) fn run(
+    args: &DiffArgs,
+    pairing: &Pairing,
+    sources: &[OpenedSource; 2],
+) -> anyhow::Result<ExitCode> {
+    let (named, everything) = (&pairing.named, Named::new(&[])?);
+    let catalogs = [&sources[0].source, &sources[1].source];
     let mut of_services = BTreeSet::new();
-    let [a, b] = sources.each_ref().map(|opened| {
-        let mut all = named.partitions(&opened.source);
+    let [a, b] = pairing.select(catalogs, |source| everything.partitions(source))?.map(|mut all| {
         all.retain(|_, partition| {
             !args.partitions.is_empty() || !INTERNAL_TOPICS.contains(&partition.name.topic.as_str())
         });
@@ -37,8 +43,7 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[OpenedSource; 2]) -
         let names = Vec::from_iter(of_services).join(", ");
         eprintln!("topicfs: a service's internal topics are compared only if you name them: {names}");
     }
-    let advice = |name: &str| sources.iter().find_map(|opened| opened.source.rescue_advice(name));
-    named.check(a.values().chain(b.values()).map(|partition| &partition.name), advice)?;
+    check_apart(args, catalogs, [&a, &b])?;
     ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
     if args.cut {
         let topics: BTreeSet<_> = a.values().map(|partition| partition.name.topic.as_str()).collect();
@@ -53,7 +58,9 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[OpenedSource; 2]) -
     let compared = Interruption::default()
         .observe(|observer| compare([sources[0].lend(), sources[1].lend()], &pairs, observer))?;
     let mut code = 0;
-    let mut gaps = [source_gaps(&sources[0], &a, named), source_gaps(&sources[1], &b, named)].concat();
+    let is_whole_in_b = |topic: &str| pairing.renames.old_name(topic).is_some_and(|old| named.has_whole(old));
+    let mut gaps = source_gaps(&sources[0], &a, &|topic| named.has_whole(topic));
+    gaps.extend(source_gaps(&sources[1], &b, &is_whole_in_b));
     for (name, mut compared) in common.iter().zip(compared) {
         print(args.format, name, describe(&compared));
         code = code.max(compared.difference.map_or(0, |_| FOUND_WRONG));
@@ -74,9 +81,8 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[OpenedSource; 2]) -
 }
 
 /// Returns the gaps that lie in none of the partitions.
-fn source_gaps(opened: &OpenedSource, partitions: &Partitions, named: &Named) -> Vec<Gap> {
+fn source_gaps(opened: &OpenedSource, partitions: &Partitions, is_whole: &dyn Fn(&str) -> bool) -> Vec<Gap> {
     let tree = opened.source.tree();
-    let is_whole = |topic: &str| named.has_whole(topic);
     let topics: BTreeSet<_> =
         partitions.values().map(|one| &one.name.topic).filter(|topic| is_whole(topic)).collect();
     let of_topics = topics.into_iter().flat_map(|topic| topic_gaps::of_topic(opened.lend(), &tree, topic));

@@ -6,16 +6,22 @@ use serde::Serialize;
 
 use super::args::RestoreArgs;
 use super::columns;
+use super::ls::with_unit;
 use super::messages::counted;
-use super::restore_steps::{option_words, source_with_view, without_as_of};
+use super::restore_steps::{option_words, rename_flag, source_with_view, with_value, without_as_of};
 use super::source_losses::describe;
 use crate::format::names::MAX_TOPIC_LEN;
-use crate::jobs::backup::earlier_runs::{Chosen, EarlierRun, Lack, Reason};
-use crate::jobs::selection::{Selection, some_of};
+use crate::jobs::backup::earlier_runs::{Chosen, Gain, Lack, Replacement};
+use crate::jobs::backup::rescues::Rescue;
+use crate::jobs::renames;
+use crate::jobs::restore::plan::{MAX_LISTED_TOPICS, Request};
+use crate::jobs::selection::some_of;
 use crate::log::LogError;
-use crate::log::backup::names::{HISTORY, RunNumber, shown_run};
+use crate::log::backup::names::{RunNumber, history_to, shown_run};
 use crate::log::backup::opening::OpenRun;
-use crate::log::backup::topics::LossKind;
+use crate::log::backup::topics::{LossKind, Stamp};
+use crate::log::pattern::Pattern;
+use crate::log::wanted::WantedTopics;
 use crate::units::printable::quoted;
 use crate::write::append::now;
 
@@ -23,6 +29,17 @@ use crate::write::append::now;
 const MAX_PRINTED: usize = 2;
 /// The one kind of advice that knows of no accident.
 const OLDER_RECORDS: &str = "older_records";
+/// Nothing may delete a rescued record. A cut would leave records to a later run, which no longer has them.
+const RESCUE_FLAGS: &str = "--no-groups -o cleanup.policy=delete,retention.ms=-1,retention.bytes=-1,nocut";
+
+/// All that the plan says about the other runs of its backup.
+#[derive(Default)]
+pub(super) struct EarlierRuns {
+    /// The most urgent is first.
+    pub(super) advice: Vec<Advice>,
+    /// The selected topics that only earlier runs have.
+    pub(super) gone_topics: Vec<String>,
+}
 
 #[derive(Serialize)]
 pub(super) struct Advice {
@@ -34,117 +51,209 @@ pub(super) struct Advice {
     effect: String,
     /// It only prints a plan.
     command: String,
+    /// Whether the command adds topics under other names. Otherwise it takes the place of the user's own.
+    is_rescue: bool,
+    /// The topics of a rescue, and the size of their segments if that is known.
+    topics: Vec<String>,
+    bytes: Option<u64>,
+    #[serde(skip)]
+    is_printed: bool,
 }
 
 /// A restore as the user has typed it.
 struct Typed<'a> {
     args: &'a RestoreArgs,
     run: &'a OpenRun,
+    chosen: &'a Chosen<'a>,
 }
 
-/// Returns the most urgent advice first.
-pub(super) fn advise(
-    args: &RestoreArgs,
-    run: &OpenRun,
-    selection: &Selection,
-) -> Result<Vec<Advice>, LogError> {
-    let Some(chosen) = Chosen::new(run, selection) else { return Ok(Vec::new()) };
-    let typed = Typed { args, run };
-    let mut all = Vec::from_iter(chosen.earlier_runs()?.iter().map(|earlier| typed.advice(earlier)));
-    let unjudged = chosen.unjudged_topics();
-    if let Some(&last) = unjudged.values().max() {
-        let topics = Vec::from_iter(unjudged.into_keys());
-        all.push(Advice {
-            run: last,
-            kind: OLDER_RECORDS,
-            reason: format!(
-                "the runs up to run {last} may have older records of {}. The backup can't tell whether they have simply expired",
-                some_of(&topics)
-            ),
-            effect: "If you miss records, restore their topic from all runs, under another name, for example".to_owned(),
-            command: typed.beside(HISTORY, &topics[..1]),
-        });
+impl EarlierRuns {
+    /// `is_accepted` says whether the destination would take the same restore from another run.
+    pub(super) fn find(
+        args: &RestoreArgs,
+        request: &Request,
+        run: &OpenRun,
+        is_accepted: impl Fn(RunNumber) -> bool,
+    ) -> Result<Self, LogError> {
+        let Some(chosen) = &Chosen::new(run, &request.selection) else { return Ok(Self::default()) };
+        let (typed, rescues) = (Typed { args, run, chosen }, chosen.rescues()?);
+        let (mut advice, mut counts) = (Vec::new(), HashMap::new());
+        for rescue in &rescues {
+            let count = counts.entry(name_of(rescue.kind())).or_insert(0);
+            *count += 1;
+            advice.push(typed.rescue(rescue, *count <= MAX_PRINTED));
+        }
+        // Once the load has begun, the destination takes no other run.
+        if !args.execute && !args.affected && args.shard.is_none() {
+            let first = rescues.first();
+            let before_accident = first.map(|rescue| chosen.before_accident(rescue)).transpose()?.flatten();
+            let others = before_accident.into_iter().chain(chosen.before_flaw()?);
+            advice.extend(
+                others
+                    .filter(|other| is_accepted(other.stamp.number))
+                    .map(|other| typed.replacement(&other, first)),
+            );
+        }
+        if !run.is_history() || !request.is_beside(chosen.selected().map(|(name, _)| name)) {
+            advice.extend(typed.older_records());
+        }
+        Ok(Self { advice, gone_topics: chosen.gone_topics().into_iter().map(str::to_owned).collect() })
     }
-    Ok(all)
-}
 
-pub(super) fn print(all: &[Advice]) {
-    let mut counts = HashMap::new();
-    let mut unprinted = 0_usize;
-    for Advice { kind, reason, effect, command, .. } in all {
-        let count = counts.entry(kind).or_insert(0);
-        *count += 1;
-        if *count <= MAX_PRINTED {
-            println!("{reason}.");
+    pub(super) fn print(&self) {
+        let mut last_reason = None;
+        for Advice { reason, effect, command, .. } in self.advice.iter().filter(|advice| advice.is_printed) {
+            if last_reason.replace(reason) != Some(reason) {
+                println!("{reason}.");
+            }
             println!("  {effect}:");
             println!("    {command}");
-        } else {
-            unprinted += 1;
+        }
+        if let unprinted @ 1.. = self.advice.iter().filter(|advice| !advice.is_printed).count() {
+            println!(
+                "--json also lists {} with records that this one lacks",
+                counted(unprinted, "older run")
+            );
+        }
+        let rescued = BTreeSet::from_iter(self.advice.iter().flat_map(|advice| &advice.topics));
+        let others = Vec::from_iter(
+            self.gone_topics.iter().filter(|name| !rescued.contains(name)).map(String::as_str),
+        );
+        if !others.is_empty() {
+            println!(
+                "only earlier runs have {}. The plan for such a TOPIC shows how to get it back",
+                some_of(&others)
+            );
         }
     }
-    if unprinted > 0 {
-        println!("--json also lists {} with records that this one lacks", counted(unprinted, "older run"));
-    }
-}
 
-/// The top of the plan has long scrolled away when the load ends.
-pub(super) fn reminder(all: &[Advice]) -> Option<String> {
-    let Advice { run, reason, command, .. } = all.first().filter(|first| first.kind != OLDER_RECORDS)?;
-    Some(format!("Decide whether you need run {run}, since {reason}. Its plan: {command}"))
+    /// Returns the first step after the load, if a known loss is left. The top of the plan has long scrolled away by then.
+    pub(super) fn reminder(&self) -> Option<String> {
+        let Advice { run, reason, command, .. } =
+            self.advice.first().filter(|first| first.is_rescue && first.kind != OLDER_RECORDS)?;
+        Some(format!(
+            "Decide whether you need the records up to run {run}, since {reason}. Their plan: {command}"
+        ))
+    }
 }
 
 impl Typed<'_> {
-    fn advice(&self, EarlierRun { stamp, reason, lacks }: &EarlierRun) -> Advice {
-        let own = self.run.stamp.number;
-        let age = columns::duration(now().0.saturating_sub(stamp.time_ms.0).max(0) / 1000);
-        let earlier = format!("Run {} is {age} old", stamp.number);
-        let view = shown_run(stamp.number);
-        let lack = describe_lack(lacks.as_ref());
-        let instead = |kind, reason, merit| Advice {
-            run: stamp.number,
-            kind,
-            reason,
-            effect: format!("{earlier}, and {merit}. {lack}. To restore it instead"),
-            command: self.instead(&view),
-        };
-        let (last_run, losses) = match reason {
-            Reason::Incomplete(fault) => {
-                return instead("incomplete", format!("run {own} is incomplete: {fault}"), "complete");
-            }
-            Reason::NoVerdict(doubt) => {
-                return instead(
-                    "no_verdict",
-                    format!("run {own} may have half a transaction: {doubt}"),
-                    "consistent",
-                );
-            }
-            Reason::Losses(last_run, losses) => (*last_run, losses),
-        };
-        let merit = if last_run == stamp.number {
-            "has these records".to_owned()
-        } else {
-            format!("has those of them that existed then. Run {last_run} was removed or can't be read")
-        };
-        let (kind, opening) = if losses.iter().any(|loss| loss.kind == LossKind::Truncation) {
-            ("truncation", "To get them back, restore")
-        } else {
-            ("deletion", "If the deletion was not intended, restore")
-        };
-        let (remedy, command) = if *lacks == Some(Lack::default()) {
-            ("that run instead", self.instead(&view))
-        } else {
-            let topics: BTreeSet<_> = losses.iter().map(|loss| loss.topic.as_str()).collect();
-            (
-                "only the affected topics from it, under other names, in addition to this plan",
-                self.beside(&view, &Vec::from_iter(topics)),
+    fn rescue(&self, rescue: &Rescue, is_printed: bool) -> Advice {
+        let (end, age) = (rescue.end.number, age_of(rescue.end));
+        let merit = if !self.run.runs.kept.contains(end) {
+            format!("Run {end} is {age} old and removed, but its last state has these records")
+        } else if let Some(later) = rescue.losses.iter().find(|loss| loss.last_run > end) {
+            format!(
+                "Run {} was removed or can't be read. Run {end} is {age} old, and has the records that existed then",
+                later.last_run
             )
+        } else {
+            format!("Run {end} is {age} old, and its history has these records")
+        };
+        let opening = match rescue.kind() {
+            LossKind::Deletion | LossKind::Gone => "If the deletion was not intended",
+            LossKind::Truncation | LossKind::Recreation => "To get them back",
+        };
+        let effect =
+            format!("{merit}. {opening}, restore that history under other names, in addition to this plan");
+        Advice {
+            kind: name_of(rescue.kind()),
+            reason: self.reason_for(rescue),
+            ..self.history(end, &rescue.topics(), &effect, is_printed)
+        }
+    }
+
+    fn reason_for(&self, rescue: &Rescue) -> String {
+        format!("run {} lacks records: {}", self.run.stamp.number, describe(&rescue.losses))
+    }
+
+    fn older_records(&self) -> Option<Advice> {
+        let unjudged = self.chosen.unjudged_topics();
+        let (last, topics) = (*unjudged.values().max()?, Vec::from_iter(unjudged.into_keys()));
+        let listed = BTreeSet::from_iter(topics.iter().copied().take(MAX_LISTED_TOPICS));
+        let example = if listed.len() < topics.len() { ", as this example does for some topics" } else { "" };
+        let effect = format!("If you miss records, restore their history under other names{example}");
+        let reason = format!(
+            "the runs up to run {last} may have older records of {}. The backup can't tell whether retention or compaction was meant to remove them",
+            some_of(&topics)
+        );
+        Some(Advice {
+            run: last,
+            kind: OLDER_RECORDS,
+            reason,
+            ..self.history(self.run.stamp.number, &listed, &effect, true)
+        })
+    }
+
+    /// Returns the one recipe of all rescues. The caller adds the kind and the reason.
+    fn history(&self, end: RunNumber, topics: &BTreeSet<&str>, effect: &str, is_printed: bool) -> Advice {
+        let wanted = WantedTopics {
+            named: topics.iter().map(|name| (*name).to_owned()).collect(),
+            schemas: String::new(),
+        };
+        let bytes = is_printed.then(|| self.run.history_bytes(end, &wanted)).flatten();
+        let size = bytes
+            .map_or_else(|| "It may be large".to_owned(), |bytes| format!("It has {}", with_unit(bytes)));
+        let erased = if self.chosen.may_be_compacted(topics) {
+            "Expired records and values that the log cleaner has erased"
+        } else {
+            "Expired records"
+        };
+        Advice {
+            run: end,
+            kind: "",
+            reason: String::new(),
+            effect: format!(
+                "{effect}. {size}, and a flag such as --from last-7d limits it. {erased} return too"
+            ),
+            command: self.beside(end, topics),
+            is_rescue: true,
+            topics: wanted.named,
+            bytes,
+            is_printed,
+        }
+    }
+
+    /// `accident` is the rescue that a gain of lost records belongs to.
+    fn replacement(
+        &self,
+        Replacement { stamp, gain, lack }: &Replacement,
+        accident: Option<&Rescue>,
+    ) -> Advice {
+        let own = self.run.stamp.number;
+        let up_to = |records| format!("up to {}", counted(records, "record"));
+        let (kind, reason, gain) = match (gain, accident) {
+            (Gain::Lost(records), Some(rescue)) => (
+                name_of(rescue.kind()),
+                self.reason_for(rescue),
+                format!("{} that the source has lost", up_to(*records)),
+            ),
+            (Gain::Lost(records) | Gain::Missing(records), _) => (
+                "incomplete",
+                format!("run {own} is incomplete"),
+                format!("{} that run {own} lacks", up_to(*records)),
+            ),
+            (Gain::Cut(doubt), _) => (
+                "no_verdict",
+                format!("run {own} may have half a transaction: {doubt}"),
+                "a consistent cut".to_owned(),
+            ),
         };
         Advice {
             run: stamp.number,
             kind,
-            reason: format!("run {own} lacks records: {}", describe(last_run, losses)),
-            effect: format!("{earlier}, and {merit}. {lack}. {opening} {remedy}"),
-            command,
+            reason,
+            effect: format!(
+                "Run {} is {} old, and gains {gain}. {}. To restore it instead",
+                stamp.number,
+                age_of(*stamp),
+                describe_lack(lack)
+            ),
+            command: self.instead(&shown_run(stamp.number)),
+            is_rescue: false,
+            topics: Vec::new(),
+            bytes: None,
+            is_printed: true,
         }
     }
 
@@ -153,8 +262,9 @@ impl Typed<'_> {
         let args = self.args;
         let mut flags =
             Vec::from_iter(args.selection.exclude.iter().map(|topic| with_value("--exclude", topic)));
-        flags.extend(args.rename.iter().map(|(old, new)| with_value("--rename", &format!("{old}={new}"))));
+        flags.extend(args.rename.iter().map(|(old, new)| rename_flag(old, new)));
         flags.extend(args.allow_expired.iter().map(|topic| format!("--allow-expired={}", quoted(topic))));
+        flags.extend(args.from.iter().map(|time| with_value("--from", time)));
         flags.extend(args.to.iter().map(|time| with_value("--to", time)));
         flags.extend(args.only.iter().map(|stage| with_value("--only", stage)));
         flags.extend(
@@ -170,14 +280,32 @@ impl Typed<'_> {
         self.command(view, &Vec::from_iter(args.selection.topics.iter().map(String::as_str)), flags)
     }
 
-    /// Returns a restore into new topics. These get no retention, which would delete old records at once.
-    fn beside(&self, view: &str, topics: &[&str]) -> String {
-        let room = MAX_TOPIC_LEN - 1 - view.len();
-        let mut flags = Vec::from_iter(
-            topics.iter().map(|topic| with_value("--rename", &format!("{topic}={topic:.room$}-{view}"))),
+    /// Returns a restore of the history up to `end` into new topics.
+    fn beside(&self, end: RunNumber, topics: &BTreeSet<&str>) -> String {
+        let suffix = format!("-{}", shown_run(end));
+        let room = MAX_TOPIC_LEN - suffix.len();
+        let spelled = topics.iter().filter(|topic| topics.len() == 1 || topic.len() > room);
+        let mut flags =
+            Vec::from_iter(spelled.map(|topic| rename_flag(topic, &format!("{topic:.room$}{suffix}"))));
+        flags.extend(
+            (topics.len() > 1).then(|| rename_flag(renames::ALL, &format!("{}{suffix}", renames::ALL))),
         );
-        flags.push("--no-groups -o retention.ms=-1,retention.bytes=-1".to_owned());
-        self.command(view, topics, flags)
+        flags.push(RESCUE_FLAGS.to_owned());
+        if topics.len() <= MAX_LISTED_TOPICS {
+            return self.command(&history_to(end), &Vec::from_iter(topics.iter().copied()), flags);
+        }
+        let selection = &self.args.selection;
+        flags.insert(0, "--affected".to_owned());
+        flags.extend(selection.exclude.iter().map(|topic| with_value("--exclude", topic)));
+        // A name that the earlier run lacks would be refused.
+        let is_affected = |text: &&str| {
+            Pattern::parse(text).is_ok_and(|pattern| topics.iter().any(|topic| pattern.matches_topic(topic)))
+        };
+        self.command(
+            &history_to(end),
+            &Vec::from_iter(selection.topics.iter().map(String::as_str).filter(is_affected)),
+            flags,
+        )
     }
 
     /// `flags` are quoted for a shell.
@@ -200,19 +328,27 @@ impl Typed<'_> {
     }
 }
 
-fn with_value(flag: &str, value: &str) -> String {
-    format!("{flag}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quoted(value))
+const fn name_of(kind: LossKind) -> &'static str {
+    match kind {
+        LossKind::Truncation => "truncation",
+        LossKind::Deletion => "deletion",
+        LossKind::Recreation => "recreation",
+        LossKind::Gone => "gone",
+    }
 }
 
-fn describe_lack(lack: Option<&Lack>) -> String {
+fn age_of(run: Stamp) -> String {
+    columns::duration(now().0.saturating_sub(run.time_ms.0).max(0) / 1000)
+}
+
+fn describe_lack(lack: &Lack) -> String {
     const LATER: &str = "later commits of groups";
     match lack {
-        None => "It lacks all newer records".to_owned(),
-        Some(Lack { records: 0, partitions: 0 }) => format!("It lacks no newer record, only any {LATER}"),
-        Some(Lack { records, partitions: 0 }) => {
+        Lack { records: 0, partitions: 0 } => format!("It lacks no newer record, only any {LATER}"),
+        Lack { records, partitions: 0 } => {
             format!("It lacks up to {}, and {LATER}", counted(*records, "newer record"))
         }
-        Some(Lack { records, partitions }) => {
+        Lack { records, partitions } => {
             format!(
                 "It lacks {}, up to {}, and {LATER}",
                 counted(*partitions, "partition"),

@@ -23,7 +23,7 @@
 //! | `job` | warnings, progress and signals while a job runs |
 //! | [`clean`] | applies or explains retention and compaction |
 //! | [`reindex`] | rebuilds indexes from logs |
-//! | [`diff`], `diff_records` | compare two copies of partitions, with or without their offsets |
+//! | [`diff`], `diff_records`, `diff_pairs` | compare two copies of partitions, with or without their offsets; choose the copies |
 //! | [`truncate`] | truncates a log at an offset |
 //! | `usage`, `habits` | say what is wrong with a command line; find the line to type instead |
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
@@ -71,6 +71,7 @@ pub mod config;
 mod copy;
 pub mod demo;
 pub mod diff;
+mod diff_pairs;
 mod diff_records;
 pub mod documents;
 pub mod dump;
@@ -162,7 +163,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Also returns the values of `verify --topic` or `recover --repair`, for which the released arguments have no field.
+/// Also returns the values of `verify --topic`, `recover --repair` or `diff --rename`, for which the released arguments have no field.
 fn parse(words: &[OsString]) -> Result<(TopicFs, Vec<String>), clap::Error> {
     if let Some(topicfs) = args::shortcut::parse(words) {
         return Ok((topicfs, Vec::new()));
@@ -173,6 +174,7 @@ fn parse(words: &[OsString]) -> Result<(TopicFs, Vec<String>), clap::Error> {
     let topics = match matches.subcommand() {
         Some(("verify", flags)) => flags.get_many::<String>("topic"),
         Some(("recover", flags)) => flags.get_many::<String>("repair"),
+        Some(("diff", flags)) => flags.get_many::<String>("rename"),
         _ => None,
     };
     Ok((TopicFs::from_arg_matches(&matches)?, topics.into_iter().flatten().cloned().collect()))
@@ -211,7 +213,7 @@ fn dispatch(topicfs: &TopicFs, flagged_topics: &[String]) -> anyhow::Result<Exit
         Command::Recover(args) => prepare_changes(level).and_then(|()| recover::run(args)),
         Command::Clean(args) => prepare_changes(level).and_then(|()| clean::run(args)),
         Command::Reindex(args) => prepare_changes(level).and_then(|()| reindex::run(args)),
-        Command::Diff(args) => prepare_reading(level).and_then(|()| diff::run(args)),
+        Command::Diff(args) => prepare_reading(level).and_then(|()| diff::run_renamed(args, flagged_topics)),
         Command::Truncate(args) => prepare_changes(level).and_then(|()| truncate::run(args)),
         Command::Dump(args) => prepare_reading(level).and_then(|()| dump::run(args)),
         Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run_for(args, flagged_topics)),

@@ -1,6 +1,5 @@
 //! `topicfs restore`: prints the plan of a restore, and with `--execute` performs it.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -9,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::args::RestoreArgs;
 use super::columns::{self, cell};
-use super::earlier_runs::{self, Advice};
+use super::earlier_runs::EarlierRuns;
 use super::job::{Interruption, load_sides, print_faults};
 use super::ls::with_unit;
 use super::messages::{counted, result_bytes};
@@ -19,9 +18,13 @@ use super::restore_steps::Steps;
 use super::status::FOUND_WRONG;
 use super::{local_time, own};
 use crate::config::Config;
+use crate::jobs::backup::rescues::affected_topics;
+use crate::jobs::destination::Destination;
+use crate::jobs::observer::{Observer, with_causes};
+use crate::jobs::renames::Renames;
 use crate::jobs::restore::configs::listed;
 use crate::jobs::restore::execution::Outcome;
-use crate::jobs::restore::plan::{Plan, Request, Restore, Stage, Step, TopicPlan};
+use crate::jobs::restore::plan::{Plan, Remarks, Request, Restore, Stage, Step, TopicPlan};
 use crate::jobs::selection::{Selection, some_of};
 use crate::log::backup::manifest::Verdict;
 use crate::mount::sys;
@@ -39,24 +42,54 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     let begun = Instant::now();
     let [(source_spec, mut source_config), (spec, config)] =
         load_sides(&args.options, &args.source, &args.destination)?;
-    let request = request(args, &source_config)?;
+    local_time::note_bounds(
+        &source_config.options,
+        "",
+        args.from.iter().chain(&args.to).chain(&source_config.options.archives.as_of),
+    );
+    let mut request = request(args, &source_config)?;
     // A directory is refused, so none is locked.
     let destination = own::destination(&spec, &config, |_, _| Ok(Vec::new()))?;
     want_only(&mut source_config.options, &args.selection.topics);
     let source = open_uncached(&source_spec, &source_config)?;
-    let advice = source.source.backup().map(|run| earlier_runs::advise(args, run, &request.selection));
+    if args.affected {
+        let run = source
+            .source
+            .backup()
+            .context("--affected needs a backup as SOURCE, as in BACKUP/history-to-42")?;
+        let topics = affected_topics(run, &request.selection)?;
+        ensure!(
+            !topics.is_empty(),
+            "--affected: no selected topic has lost records after run {}",
+            run.stamp.number
+        );
+        request.selection.within = Some(topics);
+    }
+    let advice = source.source.backup().map(|run| {
+        let is_accepted = |other| {
+            is_accepted(args, &run.runs.address_of(other), &source_config, &destination).unwrap_or(false)
+        };
+        EarlierRuns::find(args, &request, run, is_accepted)
+    });
     let advice = advice.transpose()?.unwrap_or_default();
+    request.leaves_loss = advice.reminder().is_some();
     if let Some(run) = source.source.backup().filter(|_| !args.report.json) {
         println!("{} was taken at {}", run.address(), cell(iso(run.stamp.time_ms.0)));
-        earlier_runs::print(&advice);
+        advice.print();
     }
     let wording = Steps { args, run: source.source.backup().cloned() };
     let outcome = interruption.observe(|observer| {
         let restore = Restore::new(source.into(), &destination, &request, observer)?;
-        let plan = restore.plan()?;
+        let plan = match restore.plan() {
+            // If the topics are gone, their rescue is all that the plan has to say.
+            Err(error) if args.report.json && !advice.advice.is_empty() => {
+                Plan::refused(Remarks::default(), with_causes(&error))
+            }
+            plan => plan?,
+        };
         if args.report.json {
             print_json(&json!({"plan": json_of(&plan, &request, &wording, &advice)}));
-        } else {
+        } else if plan.remarks.cold_keys.is_empty() {
             print_plan(&plan, args);
             print_offsets(&plan, &request);
             print_transactions(&plan);
@@ -78,7 +111,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     });
     interruption.obey();
     let Outcome { records, groups, faults, steps } = outcome?;
-    let steps = Vec::from_iter(earlier_runs::reminder(&advice).map(Step::Needed).into_iter().chain(steps));
+    let steps = Vec::from_iter(advice.reminder().map(Step::Needed).into_iter().chain(steps));
     print_faults("not restored", &faults);
     if args.execute && args.report.json {
         let steps = wording.all(&steps);
@@ -102,18 +135,33 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(if faults.is_empty() { 0 } else { FOUND_WRONG }))
 }
 
+/// Whether the plan of the same restore from another `run` has no obstacle.
+fn is_accepted(
+    args: &RestoreArgs,
+    run: &str,
+    config: &Config,
+    destination: &Destination<'_>,
+) -> anyhow::Result<bool> {
+    let mut config = config.clone();
+    config.options.archives.as_of = None;
+    let request = Request { resume: false, scans_all: false, ..request(args, &config)? };
+    let silent = Observer { on_event: &|_| (), is_stopped: &|| false };
+    Ok(Restore::new(open_uncached(run, &config)?.into(), destination, &request, silent)?.is_accepted())
+}
+
 fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
     let options = &config.options;
-    local_time::note_bounds(options, "", args.to.iter().chain(&options.archives.as_of));
     // For other commands, a bare number is an offset.
-    let time = |text: &String| {
+    let time = |flag: &str, text: &String| {
         let parsed = argument(text, &Clock::now(options.of_topic("").timezone))
             .filter(|_| text.parse::<u64>().is_err());
-        parsed
-            .with_context(|| format!("--to {text}: expected a time such as 2026-11-28T10:05 or @1795391861"))
+        parsed.with_context(|| {
+            format!("{flag} {text}: expected a time such as 2026-11-28T10:05 or @1795391861")
+        })
     };
-    let renames: BTreeMap<_, _> = args.rename.iter().cloned().collect();
-    ensure!(renames.len() == args.rename.len(), "--rename: a topic is renamed twice");
+    let from = args.from.as_ref().map(|text| time("--from", text)).transpose()?;
+    let to = args.to.as_ref().map(|text| time("--to", text)).transpose()?;
+    ensure!(from.zip(to).is_none_or(|(from, to)| from < to), "--from must be earlier than --to");
     let only = args.only.as_deref().map(|stage| match stage {
         "topics" => Stage::Topics,
         "groups" => Stage::Groups,
@@ -121,8 +169,9 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
     });
     Ok(Request {
         selection: Selection::new(&args.selection.topics, &args.selection.exclude)?,
-        renames,
-        to: args.to.as_ref().map(time).transpose()?,
+        renames: Renames::new(&args.rename)?,
+        from,
+        to,
         replicas: args.replicas,
         resume: args.resume,
         restores_groups: !args.no_groups,
@@ -138,10 +187,11 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
         only,
         shard: args.shard,
         scans_all: args.scan,
+        leaves_loss: false,
     })
 }
 
-fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>, advice: &[Advice]) -> Value {
+fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>, advice: &EarlierRuns) -> Value {
     let of_topic =
         |topic @ TopicPlan { source, name, description, target, extent, filling, .. }: &TopicPlan| {
             json!({
@@ -168,7 +218,9 @@ fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>, advice: &[Advice
         "groups": plan.groups(),
         "acls": Vec::from_iter(plan.acls.iter().map(ToString::to_string)),
         "transactions": plan.verdict,
-        "earlier_runs": advice,
+        "earlier_runs": advice.advice,
+        "gone_topics": advice.gone_topics,
+        "cold_keys": plan.remarks.cold_keys,
         "unchecked": plan.remarks.unchecked,
         "obstacles": plan.remarks.obstacles,
         "faults": Vec::from_iter(plan.remarks.faults.iter().chain(&plan.remarks.unread)),

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::args::{OptionArgs, RestoreArgs};
 use crate::config::split_at_commas;
+use crate::jobs::renames;
 use crate::jobs::restore::plan::Step;
-use crate::log::backup::opening::{OpenRun, Wanted};
+use crate::log::backup::opening::{OpenRun, View};
 use crate::units::printable::quoted;
 
 /// The restore that the steps follow.
@@ -43,6 +44,8 @@ impl Steps<'_> {
         let operands = Vec::from_iter([&source, &self.args.destination].into_iter().chain(topics));
         let mut words = vec!["topicfs diff --ignore-offsets".to_owned()];
         words.extend(self.args.cut.then(|| "--cut".to_owned()));
+        let renames = self.args.rename.iter().filter(|(old, _)| old == renames::ALL || topics.contains(old));
+        words.extend(renames.map(|(old, new)| rename_flag(old, new)));
         words.extend(option_words(&options));
         words.extend(operands.iter().any(|word| word.starts_with('-')).then(|| "--".to_owned()));
         words.extend(operands.into_iter().map(quoted));
@@ -51,7 +54,8 @@ impl Steps<'_> {
 
     /// Names the run itself, since a timer may add newer ones. That would conflict with an `as_of` in a configuration file.
     fn pinned_source(&self) -> Option<(String, OptionArgs)> {
-        let run = self.run.as_ref().map(|run| source_with_view(&self.args.source, run, &run.name()))?;
+        let run =
+            self.run.as_ref().map(|run| source_with_view(&self.args.source, run, &run.pinned_name()))?;
         let options = without_as_of(&self.args.options);
         let (_, config) = options.load_for_destination(&run).ok()?;
         config.options.archives.as_of.is_none().then_some((run, options))
@@ -63,10 +67,18 @@ pub(super) fn source_with_view(source: &str, run: &OpenRun, view: &str) -> Strin
     // A name brings its own options, such as the endpoint of a bucket.
     let backup = match source.trim_end_matches('/').rsplit_once('/') {
         _ if !source.starts_with('@') => &run.runs.store.root,
-        Some((backup, own_view)) if Wanted::parse(own_view).is_some() => Path::new(backup),
+        Some((backup, own_view)) if View::parse(own_view).is_some() => Path::new(backup),
         _ => Path::new(source),
     };
     backup.join(view).display().to_string()
+}
+
+pub(super) fn rename_flag(old: &str, new: &str) -> String {
+    with_value("--rename", &format!("{old}={new}"))
+}
+
+pub(super) fn with_value(flag: &str, value: &str) -> String {
+    format!("{flag}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quoted(value))
 }
 
 /// A SOURCE that names a run doesn't allow `as_of`.

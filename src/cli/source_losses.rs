@@ -1,5 +1,6 @@
 //! Describes the records that a backup's source has lost, and that an earlier run still has.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -7,38 +8,46 @@ use super::ls::with_unit;
 use super::named::Named;
 use crate::jobs::selection::some_of;
 use crate::log::backup::kept::Kept;
-use crate::log::backup::names::{RunNumber, shown_run};
+use crate::log::backup::names::shown_run;
 use crate::log::backup::opening::OpenRun;
 use crate::log::backup::topics::{LossKind, SourceLoss, Topics};
 use crate::units::TopicPartition;
 
-/// Returns the sentence for the losses after `run`.
-pub(super) fn describe<'a>(run: RunNumber, losses: impl IntoIterator<Item = &'a SourceLoss>) -> String {
-    let mut by_kind: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for SourceLoss { topic, kind, partitions, .. } in losses {
-        by_kind.entry(*kind).or_default().extend(partitions.iter().map(
-            |(partition, offsets)| match offsets {
-                Some(offsets) => format!("{topic}/{partition} (offsets {}..{})", offsets.start, offsets.end),
-                None => format!("{topic}/{partition}"),
-            },
-        ));
+/// Returns a sentence with all these losses, the newest first.
+pub(super) fn describe<'a>(losses: impl IntoIterator<Item = &'a SourceLoss>) -> String {
+    let mut by_accident: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for SourceLoss { topic, kind, partitions, last_run, .. } in losses {
+        let names = by_accident.entry((Reverse(*last_run), *kind)).or_default();
+        match kind {
+            LossKind::Recreation | LossKind::Gone => names.push(topic.clone()),
+            LossKind::Truncation | LossKind::Deletion => {
+                names.extend(partitions.iter().map(|(partition, offsets)| match offsets {
+                    Some(offsets) => {
+                        format!("{topic}/{partition} (offsets {}..{})", offsets.start, offsets.end)
+                    }
+                    None => format!("{topic}/{partition}"),
+                }));
+            }
+        }
     }
-    let clause = |(kind, names): (LossKind, Vec<String>)| {
+    let clauses = by_accident.into_iter().map(|((Reverse(run), kind), names)| {
         let verb = if names.len() == 1 { "was" } else { "were" };
         let names = some_of(&Vec::from_iter(names.iter().map(String::as_str)));
         match kind {
-            LossKind::Truncation => format!("{names} {verb} truncated or replaced"),
-            LossKind::Deletion => format!("unexpired records of {names} were deleted"),
+            LossKind::Truncation => format!("{names} {verb} truncated or replaced after run {run}"),
+            LossKind::Deletion => format!("unexpired records of {names} were deleted after run {run}"),
+            LossKind::Recreation => format!("{names} {verb} created again after run {run}"),
+            LossKind::Gone => format!("{names} {verb} deleted or hidden after run {run}"),
         }
-    };
-    format!("{} after run {run}", Vec::from_iter(by_kind.into_iter().map(clause)).join(", and "))
+    });
+    Vec::from_iter(clauses).join(", and ")
 }
 
 /// Prints a line for each accident. A dead disk may take hundreds of topics at once.
-pub(super) fn report(losses: &[&SourceLoss], topics: &Topics, kept: &Kept, backup: &Path) {
+pub(super) fn report(losses: &[SourceLoss], topics: &Topics, kept: &Kept, backup: &Path) {
     let mut accidents: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for loss in losses {
-        accidents.entry((loss.last_run, topics.last_state(loss).is_some())).or_default().push(*loss);
+    for loss in losses.iter().filter(|loss| loss.kind != LossKind::Gone) {
+        accidents.entry((loss.last_run, topics.last_state(loss).is_some())).or_default().push(loss);
     }
     for ((run, has_last_state), losses) in accidents {
         let source = backup.join(shown_run(run));
@@ -55,19 +64,18 @@ pub(super) fn report(losses: &[&SourceLoss], topics: &Topics, kept: &Kept, backu
         } else {
             "--keep has removed that run".to_owned()
         };
-        eprintln!("topicfs: {}. {remedy}", describe(run, losses));
+        eprintln!("topicfs: {}. {remedy}", describe(losses));
     }
 }
 
 /// Warns a user who compares a run with a restored cluster: both may lack the same records.
 pub(super) fn report_of_run(run: &OpenRun, named: &Named) {
-    let topics = run.topics_with_losses();
-    let is_named = |loss: &&SourceLoss| {
+    let (topics, mut losses) = run.topics_and_losses();
+    losses.retain(|loss| {
         loss.partitions
             .keys()
             .any(|id| named.has(&TopicPartition { topic: loss.topic.clone(), partition: *id }))
-    };
-    let losses = Vec::from_iter(topics.source_losses.iter().filter(is_named));
+    });
     report(&losses, &topics, &run.runs.kept, &run.runs.store.root);
 }
 

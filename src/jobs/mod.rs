@@ -14,7 +14,7 @@
 //! | `stream` | gives the records that the flags of `cat` and `tail` choose |
 //! | `splits` | divides topics into pieces for other processes |
 //! | `bookmark` | remembers how far a command has printed |
-//! | `selection` | the topics that patterns select |
+//! | `selection`, `renames` | the topics that patterns select; their new names |
 //! | `shard` | the share of one process in a backup or a restore |
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
 //! | `handover` | reads the groups again if their coordinators change |
@@ -42,6 +42,7 @@ mod handover;
 pub(crate) mod observer;
 mod refused_configs;
 pub(crate) mod removals;
+pub(crate) mod renames;
 pub(crate) mod restore;
 pub(crate) mod selection;
 pub(crate) mod shard;

@@ -1,5 +1,7 @@
 //! The whole topics that a backup or a restore takes.
 
+use std::collections::BTreeSet;
+
 use anyhow::ensure;
 
 use crate::catalog::{Catalog, Tree};
@@ -34,6 +36,8 @@ pub(crate) struct Selection {
     /// Without any, all topics are selected.
     named: Vec<Pattern>,
     excluded: Vec<Pattern>,
+    /// If this is set, no other topic is selected.
+    pub(crate) within: Option<BTreeSet<String>>,
 }
 
 impl Selection {
@@ -55,6 +59,7 @@ impl Selection {
         Ok(Self {
             named: named.iter().map(matcher).collect::<Result<_, _>>()?,
             excluded: excluded.iter().map(matcher).collect::<Result<_, _>>()?,
+            within: None,
         })
     }
 
@@ -64,12 +69,14 @@ impl Selection {
     }
 
     pub(super) fn excludes(&self, topic: &str) -> bool {
-        INTERNAL_TOPICS.contains(&topic) || self.excluded.iter().any(|name| name.matches_topic(topic))
+        INTERNAL_TOPICS.contains(&topic)
+            || self.within.as_ref().is_some_and(|within| !within.contains(topic))
+            || self.excluded.iter().any(|name| name.matches_topic(topic))
     }
 
     /// Whether the user has named no topic, and so wants the whole cluster.
     pub(super) const fn is_whole(&self) -> bool {
-        self.named.is_empty()
+        self.named.is_empty() && self.within.is_none()
     }
 
     /// Whether the user has written this name out.

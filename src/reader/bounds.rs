@@ -75,8 +75,8 @@ impl Bounds {
 }
 
 impl TopicBounds {
-    pub(crate) fn until(time: Option<Timestamp>) -> Self {
-        Self { fixed: [None, time.map(Bound::Time)], groups: [None, None] }
+    pub(crate) fn between(times: [Option<Timestamp>; 2]) -> Self {
+        Self { fixed: times.map(|time| time.map(Bound::Time)), groups: [None, None] }
     }
 
     pub(crate) const fn has_end(&self) -> bool {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Session;
 use super::law::session_of;
-use super::runs::listed;
+use super::runs::{DELETE, listed};
 use crate::common::model::Numbers;
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::{Log, SimulatedCluster};
@@ -92,6 +92,51 @@ fn a_truncated_log_stays_until_it_is_forgotten() {
     session.says(0, "topicfs verify b; holds 1 5 b/run-1 t; test ! -e b/data/*1/t-1", "run 1 was removed");
     session.run(&format!("{run} --forget t; test ! -e b/data/*1; holds 11 11 b t/0"));
     assert_eq!(listed(&session, "source_losses"), [json!([])]);
+}
+
+#[test]
+fn a_topic_is_gone_until_it_is_created_again_and_then_a_loss() {
+    let session = Session::new();
+    session.run(&format!(
+        "add t 1 5; add u 1 1; topicfs backup d b; {DELETE}; topicfs backup d b; topicfs backup d b"
+    ));
+    assert_eq!(listed(&session, "gone_topics"), [json!([]), json!(["t"]), json!([])]);
+    assert_eq!(listed(&session, "source_losses"), [json!([]), json!([]), json!([])]);
+    session.run("add t 7 7");
+    let loss = json!([{"topic": "t", "kind": "recreation", "last_run": 1, "noticed_by": 4, "partitions": {"0": null}}]);
+    assert_eq!(losses_of_run(&session, "d b"), loss);
+    assert_eq!(losses_of_run(&session, "d b --anew"), json!([]));
+    assert_eq!(listed(&session, "source_losses")[3], loss);
+    session.says(0, "topicfs backup --list b", "t was created again after run 1");
+    // Earlier releases would take the document for corrupt.
+    session.run("! grep -r recreation b");
+    session.run("topicfs backup d b --forget t");
+    assert!(listed(&session, "source_losses").iter().all(|losses| *losses == json!([])));
+}
+
+/// The backup is the archive of such a log, and its history would drop all of it.
+#[test]
+fn a_log_whose_records_have_all_expired_can_still_be_lost() {
+    let session = Session::new();
+    session.run(&format!(
+        "add t 1 5; add u 1 1; topicfs backup d b; expire 5; topicfs backup d b; {DELETE}; add t 7 7"
+    ));
+    assert_eq!(losses_of_run(&session, "d b")[0]["kind"], "recreation");
+    for loses_disk in [false, true] {
+        let cluster = SimulatedCluster::start(1, 0);
+        let session = session_of(&cluster);
+        cluster.fill(0, 0..9, 0);
+        session.run("topicfs backup $S b");
+        cluster.with(|state| state.logs[0].start = 9);
+        session.run("topicfs backup $S b");
+        // A new leader may have deleted less.
+        cluster.with(|state| {
+            state.logs[0].start = 0;
+            if loses_disk { state.logs[0].lose_disk() } else { state.logs[0].elect(1) }
+        });
+        cluster.fill(0, if loses_disk { 0..12 } else { 9..12 }, 0);
+        assert_eq!(losses_of_run(&session, "$S b")[0]["kind"].as_str(), loses_disk.then_some("truncation"));
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::Session;
 use super::accidents::EMPTY;
 use super::law::session_of;
 use super::restore::guarded_broker;
+use super::runs::DELETE;
 use crate::common::kafka::Kafka;
 use crate::common::model::Numbers;
 use crate::common::mounted::{has, wait_until};
@@ -30,27 +31,99 @@ fn follow(session: &Session, words: &str, text: &str, (topic, last): (&str, u32)
     session.run(&format!("{} --execute; {CONSUME} {topic} | diff - <(seq {last})", first[2]));
 }
 
+/// Types the command that restores another run instead, which must have `text`.
+#[track_caller]
+fn follow_replacement(session: &Session, words: &str, text: &str, (topic, last): (&str, u32)) {
+    let all = advice(session, words);
+    let other = all.iter().find(|advice| advice["is_rescue"] == false).unwrap_or_else(|| panic!("{all:?}"));
+    assert!(other["effect"].as_str().unwrap().contains(text), "{other}");
+    session.run(&format!(
+        "{} --execute; {CONSUME} {topic} | diff - <(seq {last})",
+        other["command"].as_str().unwrap()
+    ));
+    assert!(
+        advice(session, words).iter().all(|advice| advice["is_rescue"] == true),
+        "the destination would refuse that run now"
+    );
+}
+
 fn check_truncation(session: &Session) {
     session.run(&format!("add t/0 1 5; add u 1 2; topicfs backup d 'a b'; {EMPTY}; topicfs backup d 'a b'"));
-    follow(
+    follow_replacement(
         session,
         "'a b' $K t -o as_of=2099-01-01,cache=off --rename t=new",
-        "It lacks no newer record",
+        "gains up to 5 records that the source has lost. It lacks no newer record",
         ("new", 5),
     );
     assert_eq!(advice(session, "'a b' $K u").len() + advice(session, "'a b/run-1' $K").len(), 0);
     session.run("add t/0 1 3; topicfs backup d 'a b'");
     session.says(0, "topicfs restore 'a b' $K", "It lacks up to 3 newer records");
-    session.says(0, "topicfs restore 'a b' $K --execute | grep '^1\\.'", "run 1");
+    let steps = session.run("topicfs restore 'a b' $K --execute | grep '^[0-9]\\.'");
+    assert!(
+        steps.starts_with("1. Decide whether you need the records up to run 1")
+            && !steps.contains("Start the app"),
+        "{steps}"
+    );
     session.run("topicfs backup d 'a b' --keep 0s --grace 0s");
     follow(session, "'a b' $K", "t/0 was truncated", ("t-run-1", 5));
+}
+
+/// A topic that is merely gone is named, and gets a rescue only on request.
+fn check_gone_topic(session: &Session) {
+    session.run(&format!("add t 1 3; add stays 1 1; topicfs backup d b; add t 4 6; expire 3; topicfs backup d b; {DELETE}; topicfs backup d b"));
+    assert_eq!(advice(session, "b $K").len(), 0);
+    session.says(0, "topicfs restore b $K", "only earlier runs have t.");
+    session.says(0, "topicfs restore b $K --execute", "Start the applications");
+    follow(session, "b $K t", "t was deleted or hidden after run 2", ("t-run-2", 6));
+}
+
+/// The command names no topic, and still restores only the affected ones.
+fn check_many_topics(session: &Session) {
+    session.run(
+        "for n in {1..24}; do add m$n 1 $n; done; add other 1 1; topicfs backup d b
+        rm -r d/m*[02468]-0 d/*-checkpoint; add m2 7 7; topicfs backup d b",
+    );
+    for (words, count) in [("'m*' other --exclude m24", 11), ("", 12)] {
+        let first = &advice(session, &format!("b $K {words}"))[0];
+        let command = first["command"].as_str().unwrap();
+        assert!(command.len() < 220, "{command}");
+        let planned = session.run(&format!("{command} --json | jq '[.plan.topics[].source_topic] | sort'"));
+        assert_eq!(serde_json::from_str::<Value>(&planned).unwrap(), first["topics"]);
+        assert_eq!(first["topics"].as_array().unwrap().len(), count);
+    }
+    follow(session, "b $K", "m2 was created again after run 1", ("m24-run-1", 24));
+    session.run("topicfs diff --ignore-offsets --rename '*=*-run-1' b/run-1 $K 'm*[02468]'");
+    session.says(2, "topicfs restore b $K --affected", "no selected topic has lost records after run 2");
+}
+
+/// The advice states the size of the history, and its way to a period works. So does the printed comparison.
+fn check_period(session: &Session) {
+    session.run(
+        "add p 1 3; topicfs backup d b; sleep 1; date +@%s > time; add p 4 6; topicfs backup d b
+        rm -r d/p-0 d/*-checkpoint; add p 9 9; topicfs backup d b",
+    );
+    let first = &advice(session, "b $K")[0];
+    assert_eq!(first["bytes"].to_string(), session.run("cat b/data/*[12]/p-0/* | wc -c").trim());
+    let command = first["command"].as_str().unwrap();
+    let later = command.replace("p-run-2", "later");
+    // The time of the second attempt is later, as with `last-7d`. It must skip nothing.
+    session.run(&format!(
+        "{later} --from $(cat time) --execute
+        {later} --from 2099-01-01 --execute --resume; {CONSUME} later | diff - <(seq 4 6)"
+    ));
+    session.says(2, &format!("{later} --from 2020-01-01 --execute --resume"), "refused");
+    let steps = session.run(&format!("{command} --execute"));
+    let diff = steps.lines().find_map(|line| line.split_once("anybody writes: ")).expect(&steps).1;
+    session.says(0, diff, "p/0: equal, 6 records");
+    session.says(0, "topicfs diff $K ${K/127.0.0.1/localhost} later", "the same copy of later/0");
+    assert!(!session.run("topicfs diff $K $K/broker-1 later 2>&1").contains("the same copy"));
 }
 
 /// The commands keep a name, since it has its own options.
 fn check_named_source(session: &Session) {
     session.run(r#"mkdir topicfs; echo "sources: {named: {source: $PWD/a b}}" > topicfs/config.yaml"#);
     let command = advice(session, "@named $K t")[0]["command"].as_str().unwrap().replace("t-run-1", "named");
-    assert!(command.contains("@named/run-1"), "{command}");
+    assert!(command.contains("@named/history-to-1"), "{command}");
     session.run(&format!("{command} --execute; {CONSUME} named | diff - <(seq 5)"));
     session.run("add w 1 2; topicfs backup d 'a b'");
     let steps = session.run("topicfs restore @named $K w --execute");
@@ -70,9 +143,7 @@ fn simulated(boot: &str, retention: Option<[i64; 2]>) -> (SimulatedCluster, Sess
 
 /// All records are deleted, and then the empty log loses its disk. New records get the old offsets.
 fn check_two_accidents(boot: &str) {
-    for (retention, text) in
-        [(Some([-1, -1]), "It lacks up to 3 newer records"), (None, "If you miss records")]
-    {
+    for (retention, topic) in [(Some([-1, -1]), "known"), (None, "unknown")] {
         let (cluster, session) = simulated(boot, retention);
         cluster.fill(0, 0..9, 0);
         session.run("topicfs backup $S b");
@@ -83,8 +154,12 @@ fn check_two_accidents(boot: &str) {
         for flag in ["", "--anew"] {
             session.run(&format!("topicfs backup $S b {flag}"));
             let first = &advice(&session, "b $K")[0];
-            assert!(first["run"] == 1 && first["effect"].as_str().unwrap().contains(text), "{first}");
+            assert!(first["run"] == 2 && first["kind"] == "truncation", "{first}");
         }
+        let all = advice(&session, "b $K");
+        assert_eq!(all.len(), 1, "one rescue has the records of both accidents: {all:?}");
+        let command = all[0]["command"].as_str().unwrap().replace("t-run-2", topic);
+        assert_eq!(session.run(&format!("{command} --execute >&2; {CONSUME} {topic}")).lines().count(), 9);
     }
 }
 
@@ -149,15 +224,19 @@ fn check_deletion(kafka: &mut Kafka, boot: &str, session: &Session) {
     assert_eq!(advice(session, "full $K aged").len(), 0);
     follow(session, "full $K", "If the deletion was not intended", ("cut-run-1", 9));
     assert_eq!(session.run("topicfs backup --list --json read | jq '.source_losses[]'"), "");
-    follow(session, "read $K cut", "the runs up to run 1 may have older records of cut", ("cut-history", 9));
+    follow(session, "read $K cut", "the runs up to run 1 may have older records of cut", ("cut-run-3", 9));
 }
 
 fn check_flawed_runs(kafka: &mut Kafka, boot: &str, session: &Session) {
     session.run("topicfs backup d flawed u; add u 3 4; topicfs backup d flawed u typo || test $? = 1");
-    follow(
+    assert_eq!(advice(session, "flawed $K --rename u=whole").len(), 0, "the earlier run gains nothing");
+    session.run(
+        "topicfs backup --anew d flawed u; rm flawed/data/*3/u-0/*; topicfs backup d flawed w || test $? = 1",
+    );
+    follow_replacement(
         session,
-        "flawed $K --rename u=whole",
-        "and complete. It lacks up to 2 newer records",
+        "flawed $K u --rename u=whole",
+        "gains up to 2 records that run 4 lacks",
         ("whole", 2),
     );
     kafka.run(&["create", boot, "bank", "1"]);
@@ -182,6 +261,9 @@ fn the_first_advice_brings_the_records_back() {
     let session = session.with("XDG_CONFIG_HOME", home);
     check_truncation(&session);
     check_named_source(&session);
+    for check in [check_gone_topic, check_many_topics, check_period] {
+        check(&Session::new().with("K", format!("kafka://{boot}")));
+    }
     check_two_accidents(&boot);
     check_unusable_last_run(&boot);
     check_margins(&boot);

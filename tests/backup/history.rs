@@ -7,8 +7,8 @@ use kafka_protocol::records::Compression;
 
 use super::Session;
 use super::format::first_version;
-use super::law::{append, session_of, table, visible};
-use super::runs::DELETE;
+use super::law::{append, change, session_of, table, visible};
+use super::runs::{DELETE, listed};
 use crate::common::batches::Plan;
 use crate::common::model::Numbers;
 use crate::common::mounted::Mounted;
@@ -137,6 +137,37 @@ fn a_transaction_keeps_its_outcome_from_one_log_to_the_next() {
     (0..scaled(40)).for_each(check_transactions);
 }
 
+/// Many runs have summaries, and `--keep` removes the first ones.
+#[test]
+fn the_history_up_to_a_run_is_what_the_history_was_then() {
+    const PRINT: &str = "topicfs cat -o cache=off $view 't/*/log.jsonl' 2> /dev/null";
+    for seed in 0..scaled(3) {
+        let cluster = SimulatedCluster::start(2, seed);
+        let (session, mut numbers) = (session_of(&cluster), Numbers::new(seed));
+        let (first_kept, last) = (1 + numbers.below(20), 40);
+        for run in 1..=last {
+            cluster.with(|state| {
+                (0..4).for_each(|_| change(&mut state.logs[numbers.below(2)], false, &mut numbers));
+            });
+            take_run(&session, &mut numbers);
+            session.run(&format!("test {run} -lt {first_kept} || cp -al b then-{run}"));
+        }
+        session.run(&format!("for backup in b then-*; do touch $backup/runs/pruned.1.{first_kept}; done"));
+        let times = listed(&session, "time");
+        for (run, time) in (first_kept..=last).zip(times) {
+            let views = [
+                format!("then-{run}/history"),
+                format!("b/history-to-{run}"),
+                format!("-o as_of={} b/history", time.as_str().unwrap()),
+            ];
+            let [then, by_run, by_time] = views.map(|view| session.run(&format!("view='{view}'; {PRINT}")));
+            assert!(by_run == then && by_time == then, "seed {seed}, run {run}");
+        }
+        session.says(2, "topicfs grep . b/history-to-41", "no such run");
+        session.says(2, "topicfs grep -o as_of=2099-01-01 . b/history-to-40", "both as_of and the path");
+    }
+}
+
 #[test]
 fn readers_of_one_run_are_led_to_it() {
     let session = Session::new();
@@ -179,6 +210,7 @@ fn cut_records_and_earlier_topics_stay_in_their_own_runs() {
         "{DELETE}; topicfs backup d b; holds 1 12 b/history t; add t 21 22; topicfs backup d b"
     ));
     session.says(0, "holds 21 22 b/history t", "only in its own runs, up to b/run-2");
+    session.run("holds 1 12 b/history-to-2 t");
 }
 
 fn check_lost_segment(session: &Session, remove: &str) {

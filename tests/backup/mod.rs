@@ -7,6 +7,8 @@
 //! | `runs` | topics that come and go; `--keep` and `--forget` |
 //! | `year` | hundreds of runs under retention, compaction, kills, lost files and wrong clocks |
 //! | `accidents`, `earlier_runs` | records that the source loses; the plan of a restore leads to them |
+//! | `rescues` | a year of a real cluster whose topics are wiped, recreated and compacted by mistake |
+//! | `cold` | a bucket whose old files are in cold storage |
 //! | `losses`, `pruning` | files that a backup loses; `--prune`, clocks and space |
 //! | `history` | all runs as one source |
 //! | `summaries` | readers get the same with and without them, and need few requests |
@@ -30,6 +32,7 @@ mod accidents;
 mod acls;
 mod bank;
 mod buckets;
+mod cold;
 mod crashes;
 mod described;
 mod drill;
@@ -46,6 +49,7 @@ mod old_offsets;
 mod plans;
 mod proof;
 mod pruning;
+mod rescues;
 pub mod restore;
 mod runs;
 mod shards;

@@ -8,6 +8,7 @@ use super::Session;
 use super::law::table;
 use crate::common::batches::plain_batch;
 use crate::common::model::Numbers;
+use crate::common::process::Run;
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::FIRST_TIME;
 use crate::common::size::scaled;
@@ -99,4 +100,27 @@ fn a_long_stretch_may_be_missing_but_only_if_its_offsets_are_unused() {
         (0..).zip(copy).map(|(offset, record)| ShownRecord { offset, ..record }).collect();
     write(&session, "b", "compact", 0, &renumbered);
     session.says(1, DIFF, "they differ");
+}
+
+#[test]
+fn a_renamed_topic_is_compared_with_its_original_and_never_silently_with_itself() {
+    let session = Session::new();
+    session.run("add t 1 3; add copy 1 3; add other 1 4; add t-2 1 3");
+    for flag in ["", "--ignore-offsets"] {
+        let diff = format!("topicfs diff {flag}");
+        session.run("cp d/t-0/0*.log d/copy-0; cp d/t-0/0*.log d/t-2-0; rm -f d/{copy,t-2}-0/*index");
+        for words in ["t --rename t=copy", "--rename t=copy", "t/0 --rename t=copy", "t --rename '*=*-2'"] {
+            let report = session.run(&format!("{diff} d d {words} 2>&1"));
+            assert!(report.starts_with("t/0: ") && report.lines().count() == 1, "{words}: {report}");
+        }
+        session.says(1, &format!("{diff} d d t --rename t=other"), "t/0: ");
+        session.says(1, &format!("{diff} d d t --rename t=absent"), "t/0: only in A");
+        session.says(1, &format!("rm -rf e; cp -r d e; {diff} d e --rename t=copy"), "copy/0: only in A");
+        session.says(2, &format!("{diff} d d --rename typo=copy"), "typo");
+        session.says(0, &format!("{diff} d ./d t"), "the same copy of t/0");
+        session.says(2, &format!("{diff} d d t other"), "`t --rename t=other`");
+        let (_, _, said) = session.command(&format!("{diff} d t d other")).outcome();
+        let offered = said.split('`').find(|line| line.starts_with("topicfs diff")).expect(&said);
+        session.says(1, offered, "t/0: ");
+    }
 }

@@ -1,8 +1,12 @@
 //! The runs that `--keep` and `--prune` leave, also with wrong clocks, faults and a full disk.
 
 use super::Session;
+use super::law::session_of;
 use super::runs::listed;
+use crate::common::model::Numbers;
 use crate::common::mounted::{Volume, has};
+use crate::common::simulated::SimulatedCluster;
+use crate::common::size::scaled;
 
 const FILES: &str = "find b -type f | sort";
 const PRUNE_ALL: &str = "topicfs backup --prune --keep 0s --grace 0s --execute b";
@@ -99,8 +103,61 @@ fn one_wrong_clock_removes_no_run_and_misleads_no_reader() {
         assert_eq!(listed(&session, "run"), [1, 2, 3, 4, 5]);
         session.run("holds 1 1 -o as_of=last-60h b t; holds 1 3 -o as_of=last-30h b t; holds 1 4 -o as_of=last-1h b t");
         session.says(0, "at +500 topicfs backup d b --keep 5d", "the clock may be wrong");
-        session.says(0, "at +501 topicfs backup d b --keep 5d", "removed 5 runs");
+        session.says(0, "at +501 topicfs backup d b --keep 5d", "the clock may be wrong");
+        assert_eq!(listed(&session, "run").len(), 7);
+        session.says(0, "at +525 topicfs backup d b --keep 5d", "removed 5 runs");
     }
+}
+
+/// Whatever the timer's pauses are, a clock that is ahead for less than the grace period removes no young run, and old runs still leave.
+#[test]
+fn a_jump_of_the_clock_counts_only_after_the_grace_period() {
+    if !has("faketime") {
+        return;
+    }
+    for seed in 0..scaled(6) {
+        let (session, mut numbers) = (Session::new(), Numbers::new(seed));
+        session.run("add t 1 1");
+        let (mut hour, mut hours, mut wrong_until) = (0, Vec::new(), 0);
+        while hour < 150 {
+            hour += [1, 1, 2, 3, 9, 30][numbers.below(6)];
+            if hours.len() > 1 && hours.last() > Some(&wrong_until) && numbers.below(4) == 0 {
+                wrong_until = hour + numbers.below(8);
+            }
+            session.run(&format!(
+                "at +{} topicfs backup d b --keep 40h --grace 10h",
+                hour + if hour <= wrong_until { 9000 } else { 0 }
+            ));
+            hours.push(hour);
+            let kept = listed(&session, "run");
+            let young = (1..).zip(&hours).filter(|(_, then)| **then + 40 > hour);
+            assert!(
+                young.into_iter().all(|(run, _)| kept.contains(&run.into())),
+                "seed {seed}: {hours:?}, {kept:?}"
+            );
+        }
+        assert_ne!(listed(&session, "run")[0], 1, "seed {seed}: {hours:?}");
+    }
+}
+
+#[test]
+fn the_plan_of_prune_names_the_only_copy_of_lost_records() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let session = session_of(&cluster);
+    cluster.fill(0, 0..9, 0);
+    cluster.with(|state| {
+        state.configs = vec![("retention.ms", "-1".to_owned()), ("retention.bytes", "-1".to_owned())];
+    });
+    session.run("topicfs backup $S b");
+    cluster.with(|state| state.logs[0].delete_before(4));
+    session.run("topicfs backup $S b");
+    session.says(0, "topicfs backup --prune --keep 0s b", "last copy:    only the removed runs have records");
+    session.says(
+        0,
+        "topicfs backup --prune --keep 0s --json b | jq -c .removed_losses[].partitions",
+        r#"{"0":{"#,
+    );
+    assert!(!session.run("topicfs backup --prune --keep 1d b").contains("last copy"));
 }
 
 #[test]
@@ -135,8 +192,11 @@ fn a_shorter_keep_waits_for_the_grace_period_and_a_longer_one_cancels_it() {
             "add t 1 1; add u 1 1; for h in -72 -54 -36 -18; do at $h topicfs backup d b {usual}; done"
         ));
         session.says(0, &slip(0), "the older runs of all topics (so far: 1-3)");
+        session.says(0, "topicfs backup --list b", "--keep 20h0m is shorter than");
+        assert_eq!(listed(&session, "waiting_keep")[4]["period_ms"], 20 * 3_600_000);
         session.says(0, "at +18 topicfs backup d b", "so far: 1-4");
         assert!(!session.run("at +36 topicfs backup d b --keep 365d 2>&1").contains("shorter"));
+        assert!(listed(&session, "waiting_keep")[6].is_null());
         for hours in [54, 72] {
             session.says(0, &slip(hours), "is shorter than the earlier --keep 365d");
         }

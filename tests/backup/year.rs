@@ -1,7 +1,7 @@
 //! The law of a backup without a keeper, with one run a day.
 //!
 //! A run that is called complete has the cluster's records. Each lost file is reported, no young run is removed, and old records leave.
-//! Whoever follows the advice of a restore gets the records that an accident took, and is told of the later ones that they lack.
+//! Whoever follows the advice of a restore gets the records that an accident took, and those of the kept runs before it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -145,6 +145,7 @@ impl Year {
     fn check_truncated(&mut self, last_run: u64, said: &str) {
         let line = said.lines().find(|line| line.contains("truncated or replaced")).unwrap_or_default();
         let truncated = (0..PARTITIONS).filter(|partition| line.contains(&format!("t/{partition}")));
+        let truncated = truncated.filter(|partition| !self.runs[&last_run].1[*partition].is_empty());
         self.truncations.extend(truncated.map(|partition| (last_run, partition)));
         for (run, partition) in self.truncations.iter().filter(|_| (self.day + 1).is_multiple_of(FORGET_DAYS))
         {
@@ -168,24 +169,37 @@ impl Year {
         if first["run"] != last_run && self.cluster.with(|state| state.configs.is_empty()) {
             first = all.last().unwrap();
         }
-        let [kind, effect, command] = ["kind", "effect", "command"].map(|name| first[name].as_str().unwrap());
-        let topic = format!("day-{}", self.day);
-        let command = command
-            .replace('\'', "")
-            .replace(&format!("--rename t=t-run-{last_run}"), "")
-            .replace("--rename t=t-history", "");
+        let [kind, command] = ["kind", "command"].map(|name| first[name].as_str().unwrap());
+        let topic = command.split([' ', '\'', '=']).find(|word| word.starts_with("t-run-")).unwrap();
         // The history may have holes from earlier days.
-        let restored = self.session.run(&format!(
-            "{command} --rename t={topic} --execute >&2 || test $?{kind} = 1older_records; {CONSUME} {topic} -f '%p %T %k %S\\n'"
-        ));
+        let restored = self
+            .session
+            .run(&format!("{command} --execute >&2 || test $? = 1; {CONSUME} {topic} -f '%p %T %k %S\\n'"));
         let is_restored = |record: &String| restored.lines().any(|line| line == record);
         assert!(taken.iter().all(is_restored), "{first}: {taken:?}, {restored}");
-        let lacking = only_in(now, before).iter().filter(|record| !is_restored(record)).count();
-        let announced = effect
-            .split_once("up to ")
-            .map_or(0, |(_, rest)| rest.split(' ').next().unwrap().parse().unwrap());
-        assert!(lacking <= announced, "{first}: {lacking}");
+        for run in self.undamaged_runs_since_truncation(last_run) {
+            let expected = only_in(&self.runs[&run].1, &[const { Vec::new() }; PARTITIONS]);
+            assert!(expected.iter().all(is_restored), "{first}: run {run} has {expected:?}, but {restored}");
+        }
         self.followed.insert(kind.to_owned());
+    }
+
+    /// Returns the kept runs up to `last_run` that no truncation lies between, the newest first.
+    fn undamaged_runs_since_truncation(&self, last_run: u64) -> Vec<u64> {
+        let lines = self.session.run("topicfs backup --list --json b");
+        let listed = lines.lines().rev().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let (mut runs, mut next) = (Vec::new(), last_run);
+        for run in listed.skip_while(|run| run["run"] != last_run) {
+            if run["run"] != next {
+                break;
+            }
+            runs.extend((run["damaged"] == false).then_some(next));
+            if run["source_losses"].as_array().unwrap().iter().any(|loss| loss["kind"] == "truncation") {
+                break;
+            }
+            next -= 1;
+        }
+        runs
     }
 
     fn check_runs(&self, reads_all: bool) {

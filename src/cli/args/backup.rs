@@ -10,6 +10,7 @@ use super::sections::{Sources, below_flags};
 use super::shared::OptionArgs;
 use crate::cli::report::ReportArgs;
 use crate::config::parse_duration;
+use crate::jobs::renames::parse_pair;
 use crate::jobs::shard::Shard;
 
 /// `topicfs backup`
@@ -97,9 +98,15 @@ pub struct RestoreArgs {
     /// Let the plan read all segments of a backup, so that it finds corrupt ones before the load
     #[arg(long)]
     pub(crate) scan: bool,
-    /// Give a topic another name; may be repeated
-    #[arg(long, value_name = "OLD=NEW", value_parser = renaming)]
+    /// With a backup's run or history as SOURCE: restore only the topics that have lost records after it
+    #[arg(long)]
+    pub(crate) affected: bool,
+    /// Give a topic another name; may be repeated. '*=*-copy' renames all other topics
+    #[arg(long, value_name = "OLD=NEW", value_parser = parse_pair)]
     pub(crate) rename: Vec<(String, String)>,
+    /// Restore only from this time on. Each partition begins at its first record of this time or later: last-30d, 2026-11-28
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["cut", "only"])]
+    pub(crate) from: Option<String>,
     /// Restore only until this time. Each partition ends before its first record of this time or later: 2026-11-28T10:05, @1795391861
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub(crate) to: Option<String>,
@@ -158,9 +165,4 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
     parse_duration(text)
         .filter(|_| !text.ends_with(['m', 'M']) || text.contains('h'))
         .ok_or("expected a number with s, min, h, d or w, such as 30d")
-}
-
-fn renaming(text: &str) -> Result<(String, String), &'static str> {
-    let (old, new) = text.split_once('=').ok_or("expected OLD=NEW, such as orders=orders-restored")?;
-    Ok((old.to_owned(), new.to_owned()))
 }

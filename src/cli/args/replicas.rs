@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Arg, ArgAction, Args};
 
 use super::sections::{CONNECTING, STOPPED_SOURCE, Sources, below_flags};
 use super::shared::{OptionArgs, ReportFormat};
@@ -10,7 +10,7 @@ use crate::cli::report::ReportArgs;
 
 /// `topicfs diff`
 #[derive(Debug, Args)]
-#[command(after_help = below_flags(Sources::All, CONNECTING, DIFF_EXAMPLES))]
+#[command(after_help = below_flags(Sources::All, CONNECTING, DIFF_EXAMPLES), arg = renamed_topics())]
 pub struct DiffArgs {
     /// A live cluster, a data directory, an archive or a backup; see "Sources" below. It is only read, so the broker may be running
     pub a: String,
@@ -34,6 +34,12 @@ pub struct DiffArgs {
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
+}
+
+/// Programs can build [`DiffArgs`], so it can't gain a field for this flag.
+fn renamed_topics() -> Arg {
+    let help = "Compare the topic OLD of A with the topic NEW of B; may be repeated. '*=*-copy' applies to all other topics";
+    Arg::new("rename").long("rename").value_name("OLD=NEW").action(ArgAction::Append).help(help)
 }
 
 const DIFF_EXAMPLES: &str = "\

@@ -38,6 +38,7 @@ impl Line {
         let parts = |word: &String| kinds::split(word).map_or_else(|| vec![word.clone()], Vec::from);
         self.operands = self.operands.iter().flat_map(parts).collect();
         self.take_files();
+        self.take_two_topics();
         kinds::arrange(&self.command, &slots, &mut self.operands);
         self.is_changed |= self.operands != typed;
         for (position, operand) in self.operands.iter_mut().enumerate() {
@@ -112,6 +113,25 @@ impl Line {
             }
             _ => {}
         }
+    }
+
+    /// In `diff A X B Y`, each topic belongs to the source before it.
+    fn take_two_topics(&mut self) {
+        let [first, old, second, new] = self.operands.as_slice() else { return };
+        if self.command != "diff"
+            || [first, old, second, new].map(|word| is_place(word)) != [true, false, true, false]
+        {
+            return;
+        }
+        let [(old_topic, old_partition), (new_topic, new_partition)] =
+            [old, new].map(|name| name.split_once('/').unwrap_or((name, "")));
+        if old_partition != new_partition {
+            self.advice =
+                Some("diff compares partitions with the same number; --rename OLD=NEW compares two topics");
+        } else if old_topic != new_topic {
+            self.flags.push(vec!["--rename".to_owned(), format!("{old_topic}={new_topic}")]);
+        }
+        self.operands.pop();
     }
 
     /// `groups` has no operand for a topic. Without `--topic`, the partitions are an unknown flag.

@@ -10,7 +10,7 @@ use crate::log::backup::clock::RunTimes;
 use crate::log::backup::inventory::{Inventory, Starts};
 use crate::log::backup::kept::Kept;
 use crate::log::backup::manifest::Run;
-use crate::log::backup::store::or_damage;
+use crate::log::backup::store::or_unreadable;
 use crate::log::backup::topics::{FormerTopic, LossKind, SourceLoss, Stamp, Topic, Topics};
 use crate::threads::side_by_side::Crew;
 
@@ -76,12 +76,12 @@ impl DraftRun<'_> {
         if needed.is_empty() {
             return Ok(Inventory::default());
         }
-        // A lost inventory must not end the run. The next check makes up for it.
-        Ok(or_damage(Inventory::read(self.store, &self.inventories, &needed))?.unwrap_or_default())
+        // A lost or cold inventory must not end the run. The next check reports it.
+        Ok(or_unreadable(Inventory::read(self.store, &self.inventories, &needed))?.unwrap_or_default())
     }
 
     fn add_loss(&mut self, case: &Case<'_>, inventory: &Inventory) {
-        let ShrunkLog { name, deleted, .. } = case.log;
+        let ShrunkLog { name, deleted, saved, .. } = case.log;
         self.topics.add_loss(SourceLoss {
             topic: name.topic.clone(),
             kind: if deleted.is_some() { LossKind::Deletion } else { LossKind::Truncation },
@@ -89,16 +89,16 @@ impl DraftRun<'_> {
             noticed_by: self.number,
             partitions: BTreeMap::from([(name.partition, deleted.clone())]),
         });
-        if deleted.is_none() {
+        if deleted.is_none() && saved.start < saved.end {
             case.keep_last_state(&mut self.topics.former, inventory);
         }
     }
 
     /// Drops the losses whose records have left the backup, and the older deletions of each topic.
     pub(super) fn drop_old_losses(&mut self, kept: &Kept) {
-        let recoverable: Vec<_> = self.topics.recoverable_losses(kept).cloned().collect();
+        let mut recoverable = std::mem::take(&mut self.topics.source_losses);
+        recoverable.retain(|loss| self.topics.is_recoverable(loss, kept));
         let mut deletions: HashMap<String, usize> = HashMap::new();
-        self.topics.source_losses.clear();
         for loss in recoverable.into_iter().rev() {
             let count = deletions.entry(loss.topic.clone()).or_default();
             *count += usize::from(loss.kind == LossKind::Deletion);
@@ -125,11 +125,12 @@ impl Case<'_> {
     fn keep_last_state(&self, all: &mut Vec<FormerTopic>, inventory: &Inventory) {
         let ShrunkLog { name, saved, .. } = self.log;
         let begun = all.pop_if(|former| former.name == name.topic && former.last_run == self.last_run);
-        let mut former = begun.unwrap_or_else(|| FormerTopic {
-            name: name.topic.clone(),
-            last_run: self.last_run,
-            topic: Topic { logs: BTreeMap::new(), ..self.topic.clone() },
-            truncated_bytes: None,
+        let mut former = begun.unwrap_or_else(|| {
+            FormerTopic::new(
+                name.topic.clone(),
+                self.last_run,
+                Topic { logs: BTreeMap::new(), ..self.topic.clone() },
+            )
         });
         let bytes: u64 = inventory.of(&self.log.saved_id()).iter().map(|segment| segment.bytes).sum();
         *former.truncated_bytes.get_or_insert(0) += bytes;

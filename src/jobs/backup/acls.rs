@@ -4,7 +4,7 @@ use super::draft::DraftRun;
 use crate::client::{Acl, Cluster, ErrorKind};
 use crate::log::LogError;
 use crate::log::backup::manifest::Document;
-use crate::log::backup::store::or_damage;
+use crate::log::backup::store::or_unreadable;
 
 impl DraftRun<'_> {
     /// Returns the document with the ACLs. If they can't be read, it is that of an earlier run.
@@ -30,7 +30,7 @@ impl DraftRun<'_> {
     fn write_acls(&self, acls: &[Acl], earlier: Option<Document>) -> Result<Document, LogError> {
         match earlier {
             Some(earlier)
-                if or_damage(self.store.read::<Vec<Acl>>(&earlier))?.is_ok_and(|saved| saved == acls) =>
+                if or_unreadable(self.store.read::<Vec<Acl>>(&earlier))?.is_ok_and(|saved| saved == acls) =>
             {
                 Ok(earlier)
             }

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::draft::Request;
 use super::removal;
+use crate::jobs::observer::{Observer, counted};
 use crate::log::LogError;
 use crate::log::backup::clock::RunTimes;
 use crate::log::backup::manifest::{Check, Run, UnfinishedCheck};
@@ -52,7 +53,12 @@ impl Checked {
         {
             return Ok(Self::Nothing);
         }
-        let begun = check.unfinished.unwrap_or(UnfinishedCheck { time_ms: now.own(), files: 0, next_run: 0 });
+        let begun = check.unfinished.unwrap_or(UnfinishedCheck {
+            time_ms: now.own(),
+            files: 0,
+            cold_files: 0,
+            next_run: 0,
+        });
         let slice = next_slice(runs, newest, check, now);
         if slice == (0..runs.last + 1) {
             return whole();
@@ -62,15 +68,31 @@ impl Checked {
             return whole();
         }
         let files = begun.files + survey.file_count();
+        let cold_files = begun.cold_files + survey.cold_count();
         let check = if slice.end > runs.last {
-            Check { time_ms: begun.time_ms, files, unfinished: None, ..check.clone() }
+            Check { time_ms: begun.time_ms, files, cold_files, unfinished: None, ..check.clone() }
         } else {
             Check {
-                unfinished: Some(UnfinishedCheck { files, next_run: slice.end, ..begun }),
+                unfinished: Some(UnfinishedCheck { files, cold_files, next_run: slice.end, ..begun }),
                 ..check.clone()
             }
         };
         Ok(Self::Slice(slice, check))
+    }
+
+    pub(super) fn warn_of_cold_files(&self, observer: Observer<'_>) {
+        let count = match self {
+            Self::Whole(survey) => survey.cold_count(),
+            Self::Slice(_, check) if check.unfinished.is_none() => check.cold_files,
+            Self::Slice(..) | Self::Nothing => 0,
+        };
+        if count > 0 {
+            observer.warn(format!(
+                "the backup has {} in cold storage. The plan of a restore names the keys to thaw. If JSON \
+                 documents are among them, their runs are not checked, and can't be opened",
+                counted(count, "file")
+            ));
+        }
     }
 
     /// Whether a file lies in the checked part.

@@ -14,7 +14,7 @@ use crate::log::LogError;
 use crate::log::backup::clock::RunTimes;
 use crate::log::backup::inventory::{Inventory, LogId};
 use crate::log::backup::rebuilding::batches;
-use crate::log::backup::store::or_damage;
+use crate::log::backup::store::or_unreadable;
 use crate::log::backup::topics::Topic;
 use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES};
 use crate::units::{Offset, Timestamp};
@@ -128,7 +128,7 @@ impl<'a> Deletion<'a> {
         let nearly_full = limit - limit / 10;
         // The first segment may also have deleted batches. It is read only if the result depends on them.
         if let Some(first) = first.filter(|first| left < limit && left + first.bytes >= nearly_full) {
-            let Ok(bytes) = or_damage(draft.store.get_checked(&id.file(first)))? else {
+            let Ok(bytes) = or_unreadable(draft.store.get_checked(&id.file(first)))? else {
                 return Ok(Judgement::Unknown);
             };
             let kept = batches(&bytes).filter(|(_, batch)| batch.header.last_offset >= log.start);
@@ -170,7 +170,7 @@ impl<'a> Deletion<'a> {
             if self.offsets.contains(&segment.name.newest.1) {
                 return Ok(Judgement::Loss);
             }
-            let Ok(bytes) = or_damage(draft.store.get_checked(&id.file(segment)))? else {
+            let Ok(bytes) = or_unreadable(draft.store.get_checked(&id.file(segment)))? else {
                 return Ok(Judgement::Unknown);
             };
             let mut young = batches(&bytes)

@@ -1,34 +1,38 @@
 //! Finds the earlier runs that have something which the run of a restore lacks. A timer goes on after an accident, and saves that too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::expiry::newest_complete_run;
+use super::rescues::{self, Rescue, is_selected};
 use crate::jobs::selection::Selection;
 use crate::log::LogError;
 use crate::log::backup::manifest::{Run, Verdict};
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::opening::OpenRun;
-use crate::log::backup::store::or_damage;
-use crate::log::backup::topics::{Log, SourceLoss, Stamp, Topics};
+use crate::log::backup::store::{or_damage, or_unreadable};
+use crate::log::backup::topics::{Log, LossKind, SourceLoss, Stamp, Topic, Topics};
 use crate::reader::plan::count;
 use crate::units::{Offset, TopicPartition};
 
 /// So many runs are searched for one with a consistent cut.
 const RECENT_RUNS: usize = 100;
 
-pub(crate) struct EarlierRun {
+/// An earlier run that the user may restore in the place of the chosen one.
+pub(crate) struct Replacement {
     pub(crate) stamp: Stamp,
-    pub(crate) reason: Reason,
-    /// `None` if the run can't take the place of the chosen one, since it was removed or can't be read.
-    pub(crate) lacks: Option<Lack>,
+    pub(crate) gain: Gain,
+    pub(crate) lack: Lack,
 }
 
-/// The flaw of the chosen run.
-pub(crate) enum Reason {
-    /// The losses after a run. The earlier run is an older one if that run was removed or can't be read.
-    Losses(RunNumber, Vec<SourceLoss>),
-    Incomplete(String),
-    NoVerdict(String),
+/// The things in the selected topics that only the earlier run has. A number of records is an upper limit.
+pub(crate) enum Gain {
+    /// Records that the source has lost.
+    Lost(u64),
+    /// Records that the chosen run has failed to save or to keep.
+    Missing(u64),
+    /// A consistent cut. It has the reason why the chosen run has none.
+    Cut(String),
 }
 
 /// The things in the selected topics that only the chosen run has.
@@ -43,8 +47,9 @@ pub(crate) struct Lack {
 pub(crate) struct Chosen<'a> {
     run: &'a OpenRun,
     selection: &'a Selection,
-    /// Its topics, with the losses that can still be recovered.
     topics: Topics,
+    /// Of the selected topics.
+    losses: Vec<SourceLoss>,
 }
 
 impl<'a> Chosen<'a> {
@@ -53,81 +58,143 @@ impl<'a> Chosen<'a> {
         if run.stamp != run.holder.stamp() {
             return None;
         }
-        Some(Self { run, selection, topics: run.topics_with_losses() })
+        let (topics, mut losses) = run.topics_and_losses();
+        losses.retain(|loss| is_selected(selection, &loss.topic));
+        Some(Self { run, selection, topics, losses })
     }
 
-    /// Returns the runs before losses, the newest first. A complete or a consistent run comes last.
-    pub(crate) fn earlier_runs(&self) -> Result<Vec<EarlierRun>, LogError> {
-        let mut by_run: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for loss in self.topics.source_losses.iter().filter(|loss| self.selection.has(&loss.topic)) {
-            let is_removed = !self.run.runs.kept.contains(loss.last_run);
-            let remains =
-                self.topics.last_state(loss).filter(|_| is_removed).map(|former| former.last_run.time_ms);
-            by_run.entry((loss.last_run, remains)).or_default().push(loss.clone());
-        }
-        let mut all = Vec::new();
-        for ((number, remains), losses) in by_run.into_iter().rev() {
-            let reason = Reason::Losses(number, losses);
-            if let Some(time_ms) = remains {
-                all.push(EarlierRun { stamp: Stamp { number, time_ms }, reason, lacks: None });
-            } else if let Some(run) = self.last_readable_run(number)? {
-                all.push(self.compare(&run, reason)?);
-            }
-        }
-        if !self.run.is_history()
-            && let Some((run, reason)) = self.flawless_run()?
-        {
-            all.extend(Some(self.compare(&run, reason)?).filter(|earlier| earlier.lacks.is_some()));
-        }
-        Ok(all)
+    pub(crate) fn selected(&self) -> impl Iterator<Item = (&String, &Topic)> {
+        self.topics.current.iter().filter(|(name, _)| is_selected(self.selection, name))
+    }
+
+    /// A topic that is merely gone has a rescue only if the user has named it, no records are left, or it went with an accident.
+    pub(crate) fn rescues(&self) -> Result<Vec<Rescue>, LogError> {
+        let is_empty =
+            self.selected().flat_map(|(_, topic)| topic.logs.values()).all(|log| log.start >= log.end);
+        let urgent = self
+            .losses
+            .iter()
+            .filter(|loss| loss.kind != LossKind::Gone || is_empty || self.selection.spells(&loss.topic));
+        let runs = BTreeSet::from_iter(urgent.map(|loss| loss.last_run));
+        let wanted = self.losses.iter().filter(|loss| runs.contains(&loss.last_run));
+        rescues::of(&self.run.runs, &self.topics, wanted.cloned().collect())
+    }
+
+    /// Returns the selected topics that only earlier runs have.
+    pub(crate) fn gone_topics(&self) -> BTreeSet<&str> {
+        let names =
+            self.topics.former.iter().filter(|former| former.is_whole()).map(|former| former.name.as_str());
+        names.filter(|name| self.selection.has(name) && !self.topics.current.contains_key(*name)).collect()
+    }
+
+    pub(crate) fn may_be_compacted(&self, topics: &BTreeSet<&str>) -> bool {
+        self.topics.all().any(|(name, topic)| topics.contains(name.as_str()) && topic.may_be_compacted())
     }
 
     /// Returns the topics that may have lost older records for a reason that the backup doesn't know, each with the last run before that.
     pub(crate) fn unjudged_topics(&self) -> BTreeMap<&str, RunNumber> {
+        let truncations = self.losses.iter().filter(|loss| loss.kind == LossKind::Truncation);
+        let truncated_after = BTreeMap::from_iter(truncations.map(|loss| (&loss.topic, loss.last_run)));
         let mut unjudged = BTreeMap::new();
-        for (name, topic) in self.topics.current.iter().filter(|(name, _)| self.selection.has(name)) {
-            let Some(run) = topic.unjudged_run.and_then(|run| self.run.runs.kept.up_to(run).next_back())
-            else {
-                continue;
-            };
-            if topic.logs.keys().any(|id| {
-                self.run.lacks_older_records(&TopicPartition { topic: name.clone(), partition: *id })
-            }) {
+        for (name, topic) in self.selected() {
+            let run = topic.unjudged_run.filter(|run| Some(run) > truncated_after.get(name));
+            let Some(run) = run.and_then(|run| self.run.runs.kept.up_to(run).next_back()) else { continue };
+            let mut partitions =
+                topic.logs.keys().map(|id| TopicPartition { topic: name.clone(), partition: *id });
+            // The chosen run may still have all records of a topic that was compacted by mistake. Its restore would not keep them.
+            if topic.is_compacted() || partitions.any(|partition| self.run.lacks_older_records(&partition)) {
                 unjudged.insert(name.as_str(), run);
             }
         }
         unjudged
     }
 
-    fn last_readable_run(&self, last: RunNumber) -> Result<Option<Run>, LogError> {
-        for number in self.run.runs.kept.up_to(last).rev() {
-            match or_damage(self.run.runs.get(number))? {
-                Ok(run) => return Ok(Some(run)),
-                Err(damage) => tracing::warn!(
-                    "the source has lost records of run {number}, but that run can't be read: {damage}"
-                ),
+    /// Returns the last run of a rescue, if it may take the place of the chosen run.
+    pub(crate) fn before_accident(&self, rescue: &Rescue) -> Result<Option<Replacement>, LogError> {
+        let number = rescue.end.number;
+        if self.run.is_history() || !self.run.runs.kept.contains(number) {
+            return Ok(None);
+        }
+        let Some((stamp, earlier)) = rescues::last_readable_run(&self.run.runs, number)? else {
+            return Ok(None);
+        };
+        let mut gain = 0;
+        for SourceLoss { topic, partitions, .. } in
+            rescue.losses.iter().filter(|loss| loss.last_run >= number)
+        {
+            for (partition, log) in earlier.current.get(topic).iter().flat_map(|topic| &topic.logs) {
+                let lost =
+                    partitions.get(partition).map(|deleted| deleted.clone().unwrap_or(log.start..log.end));
+                gain += lost.map_or(0, |lost| count_in(log, &lost));
             }
         }
-        Ok(None)
+        let lack = self.lack_of(number, &earlier);
+        // A deletion may be routine, and must not cost newer records.
+        let is_worth_it = gain > 0 && (rescue.kind() != LossKind::Deletion || lack == Lack::default());
+        Ok(is_worth_it.then_some(Replacement { stamp, gain: Gain::Lost(gain), lack }))
     }
 
-    fn flawless_run(&self) -> Result<Option<(Run, Reason)>, LogError> {
+    /// Returns an earlier run that has the selected topics without the holes of the chosen one, or with a consistent cut.
+    pub(crate) fn before_flaw(&self) -> Result<Option<Replacement>, LogError> {
         let runs = &self.run.runs;
         // The open run has another verdict with `-o nocut`. The newest check knows most about lost files.
         let check = runs.newest.as_ref().and_then(|newest| newest.check.clone());
         let own = Run { check, ..runs.get(self.run.stamp.number)? };
-        let is_damaged = |number| own.check.as_ref().is_some_and(|check| check.is_damaged(number));
-        let selected = self.topics.current.iter().filter(|(name, _)| self.selection.has(name));
         let has_transactions =
-            selected.flat_map(|(_, topic)| topic.logs.values()).any(|log| log.has_transactions);
-        let reason = match (own.summary.faults.first(), &own.summary.transactions) {
-            (Some(fault), _) => Reason::Incomplete(fault.clone()),
-            _ if is_damaged(own.number) => {
-                Reason::Incomplete("the backup has lost some of its files".to_owned())
-            }
-            (None, Verdict::Unknown { reason }) if has_transactions => Reason::NoVerdict(reason.clone()),
-            _ => return Ok(None),
+            self.selected().flat_map(|(_, topic)| topic.logs.values()).any(|log| log.has_transactions);
+        let doubt = match &own.summary.transactions {
+            Verdict::Unknown { reason } if has_transactions => Some(reason.clone()),
+            _ => None,
         };
+        let holes = self.holes()?;
+        if self.run.is_history() || holes.is_empty() && doubt.is_none() {
+            return Ok(None);
+        }
+        let Some(run) = self.flawless_run(&own, has_transactions)? else { return Ok(None) };
+        let Ok(earlier) = or_unreadable(runs.store.read::<Topics>(&run.contents.topics))? else {
+            return Ok(None);
+        };
+        let filled = holes.iter().filter_map(|(name, hole)| {
+            let log = earlier.current.get(&name.topic)?.logs.get(&name.partition)?;
+            log.losses.iter().all(|loss| loss.offsets != *hole).then(|| count_in(log, hole))
+        });
+        let gain = match filled.sum() {
+            0 => doubt.filter(|_| !run.summary.transactions.is_unknown()).map(Gain::Cut),
+            records => Some(Gain::Missing(records)),
+        };
+        Ok(gain.map(|gain| Replacement {
+            stamp: run.stamp(),
+            gain,
+            lack: self.lack_of(run.number, &earlier),
+        }))
+    }
+
+    /// Returns the offsets of the selected topics that the source couldn't give, or whose segments are lost.
+    fn holes(&self) -> Result<Vec<(TopicPartition, Range<Offset>)>, LogError> {
+        let runs = &self.run.runs;
+        let list = runs.newest.as_ref().and_then(|newest| newest.contents.lost.as_ref());
+        let lost = or_unreadable(list.map(|list| runs.store.read(list)).transpose())?;
+        let lost: BTreeSet<String> = lost.ok().flatten().unwrap_or_default();
+        let mut holes = Vec::new();
+        for (topic, Topic { logs, .. }) in self.selected() {
+            for (partition, log) in logs {
+                let name = TopicPartition { topic: topic.clone(), partition: *partition };
+                let segments = self.run.segments(&name).iter().map(|segment| &segment.saved);
+                let segments = segments
+                    .filter(|one| !lost.is_empty() && lost.contains(&one.file(&name.to_string()).path));
+                let own = segments
+                    .map(|one| one.name.base..one.name.end)
+                    .chain(log.losses.iter().map(|loss| loss.offsets.clone()));
+                holes.extend(own.map(|hole| (name.clone(), hole)));
+            }
+        }
+        Ok(holes)
+    }
+
+    /// Returns a recent run with a consistent cut, or else the newest complete one before `own`.
+    fn flawless_run(&self, own: &Run, has_transactions: bool) -> Result<Option<Run>, LogError> {
+        let runs = &self.run.runs;
+        let is_damaged = |number| own.check.as_ref().is_some_and(|check| check.is_damaged(number));
         let recent =
             runs.kept.up_to(own.number - 1).rev().take(if has_transactions { RECENT_RUNS } else { 0 });
         for run in runs.read(recent.filter(|number| !is_damaged(*number))) {
@@ -135,31 +202,16 @@ impl<'a> Chosen<'a> {
                 && run.summary.faults.is_empty()
                 && !run.summary.transactions.is_unknown()
             {
-                return Ok(Some((run, reason)));
+                return Ok(Some(run));
             }
         }
-        let complete = newest_complete_run(runs, &own)?
-            .filter(|number| *number < own.number && matches!(reason, Reason::Incomplete(_)));
-        complete.map(|number| Ok((runs.get(number)?, reason))).transpose()
-    }
-
-    fn compare(&self, run: &Run, reason: Reason) -> Result<EarlierRun, LogError> {
-        // The history also has older records than any single run.
-        let topics = if self.run.is_history() {
-            None
-        } else {
-            or_damage(self.run.runs.store.read(&run.contents.topics))?.ok()
-        };
-        Ok(EarlierRun {
-            stamp: run.stamp(),
-            reason,
-            lacks: topics.map(|topics| self.lack_of(run.number, &topics)),
-        })
+        let complete = newest_complete_run(runs, own)?.filter(|number| *number < own.number);
+        complete.map(|number| runs.get(number)).transpose()
     }
 
     fn lack_of(&self, run: RunNumber, earlier: &Topics) -> Lack {
         let mut lack = Lack::default();
-        for (name, topic) in self.topics.current.iter().filter(|(name, _)| self.selection.has(name)) {
+        for (name, topic) in self.selected() {
             for (partition, log) in &topic.logs {
                 let old = earlier
                     .current
@@ -186,4 +238,9 @@ impl<'a> Chosen<'a> {
         }
         lack
     }
+}
+
+/// Returns how many of these offsets a log has.
+fn count_in(log: &Log, offsets: &Range<Offset>) -> u64 {
+    count(&(offsets.start.max(log.start)..offsets.end.min(log.end)))
 }

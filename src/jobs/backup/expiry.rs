@@ -16,6 +16,7 @@ use crate::units::Timestamp;
 
 /// The name of a pruning has room for so many numbers.
 const MAX_SPARED: usize = 16;
+const NOTABLE_JUMP: Duration = Duration::from_secs(24 * 3600);
 
 /// Returns the run behind the last one that is surely older than `keep`. A run with a doubtful time expires with a later one.
 pub(super) fn first_young_run(
@@ -43,11 +44,13 @@ pub(super) fn first_young_run(
             break;
         }
     }
-    if young_times.iter().any(|time| *time <= before(now.own(), keep)) {
-        observer.warn(format!(
-            "an unusually long time has passed since run {0}, so the clock may be wrong. Until a later run confirms it, --keep counts back from run {0}",
-            runs.last
-        ));
+    // A short outage of the timer must not cause warnings for a whole grace period.
+    let is_notable = now.at_least() == now.previous() || now.at_least() < before(now.own(), NOTABLE_JUMP);
+    if is_notable && young_times.iter().any(|time| *time <= before(now.own(), keep)) {
+        observer.warn(
+            "an unusually long pause lies between two runs, so the clock may be wrong. --keep leaves that pause out, \
+             until the runs after it have spanned the grace period",
+        );
     }
     Ok(first)
 }

@@ -53,13 +53,14 @@ impl Leftovers {
     ) -> Result<Self, LogError> {
         let mut found = Self::default();
         let mut journals = Vec::new();
-        store.list(&names::directory(run), &mut |key, bytes| {
+        store.list(&names::directory(run), &mut |key, file| {
             match key.split('/').collect::<Vec<_>>()[..] {
                 [_, _, name] if name.starts_with(names::DRAFT) => found.drafts.push(key.to_owned()),
                 [_, _, name] if name.starts_with(names::JOURNAL) => journals.push(key.to_owned()),
                 [_, _, partition, name] if is_wanted(partition) => {
                     if let Ok(name) = SegmentName::try_from(name.to_owned()) {
-                        let segment = SavedSegment { run, name, bytes, aborted: Vec::new(), facts: None };
+                        let segment =
+                            SavedSegment { run, name, bytes: file.bytes, aborted: Vec::new(), facts: None };
                         let events = (!name.has_transactions).then(Box::default);
                         let own = found.partitions.entry(partition.to_owned()).or_default();
                         own.segments.push((segment, Transactions::Events(events)));

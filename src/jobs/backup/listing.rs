@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::log::LogError;
 use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::{Check, Run};
+use crate::log::backup::manifest::{Check, Keep, Run};
 use crate::log::backup::opening::with_way_out;
 use crate::log::backup::runs::Runs;
 use crate::log::backup::scope::{RunScope, last_begun_by};
@@ -16,6 +16,8 @@ pub(crate) struct Listing {
     pub(crate) runs: Vec<Run>,
     /// The last check of the files. It may be later than these runs.
     pub(crate) check: Option<Check>,
+    /// The `--keep` of the newest run.
+    pub(crate) keep: Option<Keep>,
     pub(crate) kept: Kept,
     /// The topics of the newest run.
     pub(crate) topics: Topics,
@@ -44,5 +46,6 @@ pub(crate) fn list(
     let topics = topics.map_err(|error| errors.push(with_way_out(&all, error)));
     let mut topics: Topics = topics.ok().flatten().unwrap_or_default();
     topics.infer_losses(all.last);
-    Ok(Listing { runs, check: all.newest.and_then(|newest| newest.check), kept: all.kept, topics, errors })
+    let (check, keep) = all.newest.map(|newest| (newest.check, newest.keep)).unwrap_or_default();
+    Ok(Listing { runs, check, keep, kept: all.kept, topics, errors })
 }

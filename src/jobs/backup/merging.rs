@@ -7,7 +7,7 @@ use super::segment::{OpenSegment, Publisher};
 use crate::log::LogError;
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, Starts};
 use crate::log::backup::names;
-use crate::log::backup::store::{Store, or_damage};
+use crate::log::backup::store::{Store, is_cold, or_cold, or_unreadable};
 use crate::log::backup::topics::Log;
 use crate::threads::side_by_side::Crew;
 
@@ -37,7 +37,12 @@ impl DraftRun<'_> {
             return Ok(());
         }
         let needed: Starts = due.iter().map(|(id, log)| (id.clone(), log.start)).collect();
-        let earlier = Inventory::read(self.store, &self.inventories, &needed)?;
+        let skip = |cold: &LogError| {
+            self.observer.warn(format!("small segments are not merged, which loses nothing: {cold}"));
+        };
+        let earlier = or_cold(Inventory::read(self.store, &self.inventories, &needed))?
+            .inspect_err(skip)
+            .unwrap_or_default();
         let mut merges = Vec::new();
         for (id, log) in due {
             let all = [earlier.of(&id), self.new_segments.of(&id)].concat();
@@ -53,6 +58,7 @@ impl DraftRun<'_> {
                 |(merged, id, log)| {
                     match merged? {
                         Ok(segment) => self.new_segments.add(&id, segment),
+                        Err(cold) if is_cold(&cold) => skip(&cold),
                         Err(damage) => {
                             self.observer.warn(damage);
                             log.lacks_files = true;
@@ -75,7 +81,7 @@ fn adjacent_end(all: &[SavedSegment], count: usize) -> &[SavedSegment] {
     &last[last.windows(2).rposition(is_break).map_or(0, |before| before + 1)..]
 }
 
-/// Publishes one segment with these parts. The inner error says that a part is lost.
+/// Publishes one segment with these parts. The inner error says that a part is lost or cold.
 fn merge(
     store: &Store,
     publisher: &Publisher<'_>,
@@ -89,8 +95,8 @@ fn merge(
         |part| store.get_checked(&log.file(part)),
         |bytes| merged.draft.write(&bytes?),
     );
-    if let Err(damage) = or_damage(written)? {
-        return Ok(Err(damage));
+    if let Err(cause) = or_unreadable(written)? {
+        return Ok(Err(cause));
     }
     // No later run must take it for the next segment, so it is linked to none.
     let segment = publisher.publish(merged, log, 0)?;

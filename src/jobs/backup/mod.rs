@@ -30,7 +30,7 @@
 //! | `shortening` | makes a shorter `--keep` wait |
 //! | `pruning` | `--prune` |
 //! | `listing` | `--list` |
-//! | `earlier_runs` | the runs that may suit a restore better than the chosen one |
+//! | `earlier_runs`, `rescues` | what the run of a restore lacks; the histories that have the source's lost records |
 
 mod accidents;
 mod acls;
@@ -53,6 +53,7 @@ mod orphans;
 mod partitions;
 pub(crate) mod pruning;
 mod removal;
+pub(crate) mod rescues;
 mod resuming;
 mod rounds;
 pub(crate) mod run;

@@ -56,7 +56,7 @@ impl DraftRun<'_> {
             self.observer.warn(format!(
                 "{name}: the backup's metadata doesn't list some of the segments in data/*/{name}-*. They stay until --forget {name}"
             ));
-            self.topics.former.push(FormerTopic { name, last_run, topic, truncated_bytes: None });
+            self.topics.former.push(FormerTopic::new(name, last_run, topic));
         }
         Ok(())
     }

@@ -42,15 +42,6 @@ impl<'a> DraftRun<'a> {
         for mut lane in lanes {
             let saved = lane.saved.clone();
             let Shortfall { deleted, holes, losses } = lane.conclude();
-            if saved
-                .as_ref()
-                .is_some_and(|saved| saved.start == saved.end && lane.attempt.log.start < saved.end)
-            {
-                self.observer.warn(format!(
-                    "{} was truncated or replaced; the previous run had no record of it",
-                    path_of(lane.name())
-                ));
-            }
             shrunk.extend(saved.and_then(|saved| ShrunkLog::of(&lane, saved)));
             all_deleted.extend(deleted.map(|offsets| (lane.name().clone(), offsets)));
             let has_new_loss = !losses.is_empty() || !holes.is_empty();

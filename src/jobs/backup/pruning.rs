@@ -20,7 +20,7 @@ use crate::log::backup::opening::with_way_out;
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::survey::Survey;
-use crate::log::backup::topics::Topics;
+use crate::log::backup::topics::{SourceLoss, Topics};
 use crate::write::append::now;
 
 /// The changes of a `--prune`.
@@ -31,6 +31,8 @@ pub(crate) struct Plan {
     pub(crate) due: Obsolete,
     /// The size of the other files that no kept run needs.
     pub(crate) waiting_bytes: u64,
+    /// The losses of the source whose records only the removed runs have.
+    pub(crate) removed_losses: Vec<SourceLoss>,
     /// `None` if an earlier one says the same.
     new: Option<Pruning>,
     /// The runs that still have their files afterwards.
@@ -46,8 +48,8 @@ impl Plan {
     ) -> anyhow::Result<Self> {
         let runs = Runs::open_existing(store)?;
         let survey = Survey::of(&runs)?;
-        let (newest, topics) = newest_run(&runs, &survey).map_err(|error| with_way_out(&runs, error))?;
-        let now = RunTimes::new(runs.last + 1, now(), Some(&newest.times));
+        let (newest, mut topics) = newest_run(&runs, &survey).map_err(|error| with_way_out(&runs, error))?;
+        let now = RunTimes::new(runs.last + 1, now(), Some(&newest.times), grace);
         let first_young_run = expiry::first_young_run(&runs, &now, keep, observer)?;
         let kept = expiry::kept_runs(&runs, &newest, &topics, first_young_run)?;
         if let Some(obstacle) = removal::obstacle(&survey, &kept) {
@@ -75,7 +77,13 @@ impl Plan {
         // The manifest of a removed run may be that of a writer which came too late, so it alone decides nothing.
         let due =
             if stored == kept { all } else { or_damage(find(&stored))?.unwrap_or_default().within(&all) };
-        Ok(Self { kept, waiting_bytes: all_bytes - due.bytes(), due, new, stored, runs })
+        topics.infer_losses(newest.number);
+        let mut removed_losses = topics.recoverable_losses(&runs.kept);
+        removed_losses.retain(|loss| {
+            let [before, after] = [&runs.kept, &kept].map(|kept| kept.up_to(loss.last_run).next_back());
+            before != after && topics.last_state(loss).is_none()
+        });
+        Ok(Self { kept, removed_losses, waiting_bytes: all_bytes - due.bytes(), due, new, stored, runs })
     }
 
     pub(crate) fn removed_runs(&self) -> Vec<RunNumber> {

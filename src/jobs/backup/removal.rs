@@ -80,11 +80,11 @@ impl Obsolete {
         let (needed, orphans) = needed_files(runs, removal)?;
         let removed = store.manifests(0..removal.below)?.into_iter().filter(|run| !kept.contains(*run));
         let mut obsolete = Self { manifests: removed.map(names::manifest).collect(), ..Self::default() };
-        store.list(names::DATA, &mut |key, bytes| {
+        store.list(names::DATA, &mut |key, file| {
             match names::run_of(key) {
                 Some(number) if number > removal.below => return ControlFlow::Break(()),
                 Some(_) if !needed.contains(&names::hash_of(key)) && !orphans.contains(key) => {
-                    obsolete.others.insert(key.to_owned(), bytes);
+                    obsolete.others.insert(key.to_owned(), file.bytes);
                 }
                 _ => {}
             }

@@ -22,7 +22,7 @@ use crate::log::backup::inventory::{Inventory, starts};
 use crate::log::backup::manifest::{Contents, Document, Run, Summary, Verdict};
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::{MARK_TEXT, Runs};
-use crate::log::backup::store::{Published, Store, or_damage};
+use crate::log::backup::store::{Published, Store, or_cold, or_damage};
 use crate::log::backup::survey::Survey;
 use crate::log::backup::topics::{Stamp, Topics};
 use crate::opened::source::Opened;
@@ -69,10 +69,10 @@ pub(crate) fn take(
         Previous::read(&runs, request, observer).map_err(explain)?;
     let cluster_id = cluster_id(opened, runs.newest.as_ref())?;
     // These two steps may take minutes, and the records of a run should be no later than its time.
-    let mut checked =
-        Checked::now(&runs, request, anew, &times_now(&runs)).map_err(|error| explain(error.into()))?;
+    let mut checked = Checked::now(&runs, request, anew, &times_now(&runs, request))
+        .map_err(|error| explain(error.into()))?;
     let leftovers = Leftovers::find(store, number, |_| true, observer)?;
-    let times = times_now(&runs);
+    let times = times_now(&runs, request);
     if times.own() < times.previous() {
         observer.warn(format!(
             "the system time is earlier than the time of run {}, so one of the two is wrong; check the clock",
@@ -100,8 +100,8 @@ pub(crate) fn take(
     })
 }
 
-pub(super) fn times_now(runs: &Runs) -> RunTimes {
-    RunTimes::new(runs.last + 1, now(), runs.newest.as_ref().map(|newest| &newest.times))
+pub(super) fn times_now(runs: &Runs, request: &Request) -> RunTimes {
+    RunTimes::new(runs.last + 1, now(), runs.newest.as_ref().map(|newest| &newest.times), request.grace)
 }
 
 impl Previous {
@@ -229,6 +229,7 @@ impl<'a> DraftRun<'a> {
             Checked::Slice(_, check) => Some(check.clone()),
             Checked::Whole(survey) => Some(survey.check(runs, times.own())?),
         };
+        checked.warn_of_cold_files(self.observer);
         let incomplete = runs.newest.as_ref().filter(|newest| !newest.summary.faults.is_empty());
         let mut run = Run {
             number: self.number,
@@ -375,7 +376,14 @@ impl<'a> DraftRun<'a> {
         let Ok(mut export) = places.export().map_err(|cause| self.faults.push(cause)) else {
             return Ok(earlier);
         };
-        let saved: Option<Export> = earlier.as_ref().map(|earlier| self.store.read(earlier)).transpose()?;
+        let saved: Option<Export> = or_cold(
+            earlier.as_ref().map(|earlier| self.store.read(earlier)).transpose(),
+        )?
+        .unwrap_or_else(|cold| {
+            self.observer
+                .warn(format!("only earlier runs have the schemas that the registry has purged: {cold}"));
+            None
+        });
         for id in saved.iter().flat_map(|saved| export.keep_deleted(saved)) {
             self.observer.warn(format!(
                 "the registry has given the id {id} to another schema; earlier runs have the old one"

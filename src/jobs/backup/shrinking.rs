@@ -36,15 +36,21 @@ impl ShrunkLog {
             });
         }
         let longer = (log.start < saved.start && log.end >= saved.end).then(|| lane.view.clone());
-        (saved.start < saved.end).then_some(Self { name, saved, deleted: None, longer })
+        // The history shows nothing before a truncation, so the records that only earlier runs have count too.
+        (saved.end > Offset(0)).then_some(Self { name, saved, deleted: None, longer })
     }
 
     /// A new leader may still have records that the old one had deleted. But a log that has grown again on a new disk has such
-    /// offsets too, so only the last saved batch proves that nothing is lost.
+    /// offsets too, so only the last saved batch proves that nothing is lost. If that had expired, an old leader epoch does.
     pub(super) fn is_intact(&self) -> bool {
-        let Some((view, last)) = self.longer.clone().zip(self.saved.last_batch) else { return false };
-        let found = batch_before(&Snapshot::new(view), Offset(last.offset).next()).ok().flatten();
-        found.is_some_and(|found| found.leader_epoch == last.leader_epoch && found.crc == last.crc)
+        let Some(view) = self.longer.clone() else { return false };
+        let last = self.saved.last_batch;
+        let next = last.map_or(self.saved.end, |last| Offset(last.offset).next());
+        let Ok(Some(found)) = batch_before(&Snapshot::new(view), next) else { return false };
+        match last {
+            Some(last) => found.leader_epoch == last.leader_epoch && found.crc == last.crc,
+            None => found.leader_epoch.zip(self.saved.leader_epoch).is_some_and(|(own, saved)| own <= saved),
+        }
     }
 
     pub(super) fn saved_id(&self) -> LogId {

@@ -64,27 +64,18 @@ impl DraftRun<'_> {
     fn set_aside_others(&mut self, tree: &Tree, taken: &[&str]) {
         let Some(previous) = self.previous else { return };
         for (name, mut topic) in std::mem::take(&mut self.topics.current) {
-            let change = match taken.binary_search(&name.as_str()) {
-                Ok(_) => topic
-                    .id
-                    .as_ref()
-                    .zip(id_of(tree, &name))
-                    .filter(|(old, new)| *old != new)
-                    .map(|_| "was created again"),
-                Err(_) => (self.is_selected(&name) && self.topics.source_faults.is_empty())
-                    .then_some("is deleted, or the user may no longer see it"),
-            };
-            if let Some(change) = change {
+            let is_taken = taken.binary_search(&name.as_str()).is_ok();
+            let is_recreated =
+                is_taken && topic.id.as_ref().zip(id_of(tree, &name)).is_some_and(|(old, new)| *old != new);
+            let is_gone = !is_taken && self.is_selected(&name) && self.topics.source_faults.is_empty();
+            if is_gone {
                 self.observer.warn(format!(
-                    "{name} {change}; its state of run {} stays until --forget {name}",
+                    "{name} is deleted, or the user may no longer see it; its state of run {} stays until --forget {name}",
                     previous.number
                 ));
-                self.topics.former.push(FormerTopic {
-                    name,
-                    last_run: previous.stamp(),
-                    topic,
-                    truncated_bytes: None,
-                });
+            }
+            if is_gone || is_recreated {
+                self.topics.former.push(FormerTopic::new(name, previous.stamp(), topic));
             } else {
                 topic.taken_by.get_or_insert(previous.stamp());
                 self.topics.current.insert(name, topic);
@@ -99,7 +90,14 @@ impl DraftRun<'_> {
             let hidden = former.iter().position(|former| {
                 former.is_whole() && former.name == name && id.is_some() && former.topic.id == id
             });
-            hidden.map_or_else(Topic::default, |index| former.remove(index).topic)
+            if let Some(index) = hidden {
+                return former.remove(index).topic;
+            }
+            if let Some(earlier) = former.iter_mut().rfind(|former| former.is_whole() && former.name == name)
+            {
+                earlier.recreated_by.get_or_insert(self.number);
+            }
+            Topic::default()
         });
         topic.id = id.or(topic.id.take());
         topic.taken_by = None;

@@ -58,8 +58,14 @@ fn upload_for(
     let Previous { run: previous, topics, anew } = Previous::read(runs, request, observer)?;
     ensure!(!anew, "the next run can't use the files of shards. Take it without --shard");
     cluster_id(opened, runs.newest.as_ref())?;
-    let mut draft =
-        DraftRun::new(opened, runs, request, observer, (previous.as_ref(), topics), &times_now(runs))?;
+    let mut draft = DraftRun::new(
+        opened,
+        runs,
+        request,
+        observer,
+        (previous.as_ref(), topics),
+        &times_now(runs, request),
+    )?;
     let taken = draft.choose_topics()?;
     draft.claim_place()?;
     let mut lanes = draft.lanes(&taken)?;

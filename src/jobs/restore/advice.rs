@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::offsets::Loaded;
 use super::old_offsets::with_later_gaps;
-use super::plan::{Plan, Request, Restore, Stage, Step, TopicPlan, groups_of};
+use super::plan::{MAX_LISTED_TOPICS, Plan, Request, Restore, Stage, Step, TopicPlan, groups_of};
 use super::sharding::waiting_step;
 use crate::format::names::INTERNAL_TOPICS;
 use crate::jobs::backup::streams::{is_owner, is_repartition_topic};
@@ -114,12 +114,17 @@ impl Restore<'_> {
         steps.extend(self.correction_of_offsets(loaded));
         steps.extend(plan.outside.iter().cloned());
         steps.extend(plan.remarks.steps.iter().cloned().map(Step::Needed));
-        let start = if faults.is_empty() {
-            "Start the applications"
-        } else {
+        let is_beside = self.request.is_beside(plan.topics.iter().map(|topic| &topic.source.topic));
+        let start = if is_beside {
+            "Take the records that you need from the new topics, as with `topicfs copy`. No application knows their names"
+        } else if !faults.is_empty() {
             "The restore is incomplete. Keep the applications stopped until you have fixed or accepted everything that was not restored"
+        } else if self.request.leaves_loss {
+            "Keep the applications stopped until you have rescued the lost records, or accepted their loss"
+        } else {
+            "Start the applications"
         };
-        let groups = if plan.groups().is_empty() {
+        let groups = if plan.groups().is_empty() && !is_beside {
             ". No group offsets were restored, so auto.offset.reset decides where consumers start"
         } else {
             ""
@@ -141,10 +146,14 @@ impl Restore<'_> {
 
     /// `diff` has no `--exclude`, and reports each topic that only one side has.
     fn comparison(&self, plan: &Plan) -> Option<Step> {
-        let Request { selection, renames, to, only, .. } = self.request;
+        let Request { selection, renames, from, to, only, .. } = self.request;
         let rewrites_ids = plan.topics.iter().any(|topic| !topic.new_ids.is_empty());
-        if !renames.is_empty() || to.is_some() || only.is_some() || rewrites_ids || plan.topics.is_empty() {
+        if from.or(*to).is_some() || only.is_some() || rewrites_ids || plan.topics.is_empty() {
             return None;
+        }
+        if !renames.is_empty() {
+            let topics = Vec::from_iter(plan.topics.iter().map(|topic| topic.source.topic.clone()));
+            return (topics.len() <= MAX_LISTED_TOPICS).then_some(Step::Compare(Some(topics)));
         }
         let restored = BTreeSet::from_iter(plan.topics.iter().map(|topic| topic.name.as_str()));
         let tree = self.source.source.tree();

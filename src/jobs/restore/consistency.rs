@@ -44,6 +44,8 @@ impl Restore<'_> {
     fn verdict(&self, topics: &[TopicPlan], transactional: &BTreeSet<&str>, remarks: &Remarks) -> Verdict {
         if self.request.to.is_some() {
             Verdict::unknown("--to ends each partition independently, without a consistent cut")
+        } else if self.request.from.is_some() {
+            Verdict::unknown("--from begins each partition independently")
         } else if self.request.is_interim {
             Verdict::unknown("--interim ends each partition independently")
         } else if topics.iter().any(|topic| topic.source.isolation == Isolation::ReadUncommitted) {

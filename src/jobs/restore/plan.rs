@@ -17,6 +17,7 @@ use crate::jobs::copy::source::Source;
 use crate::jobs::copy::state::{State, StateFile};
 use crate::jobs::destination::Destination;
 use crate::jobs::observer::Observer;
+use crate::jobs::renames::Renames;
 use crate::jobs::selection::Selection;
 use crate::jobs::shard::Shard;
 use crate::log::backup::manifest::Verdict;
@@ -31,11 +32,14 @@ use crate::write::append::remote::RemoteCluster;
 /// A client has as many connections to a broker. A large topic must not hold up those behind it.
 pub(super) const CREW: Crew = Crew { threads: 8, waiting: usize::MAX };
 
+/// A command with more topics is too long to read.
+pub(crate) const MAX_LISTED_TOPICS: usize = 8;
+
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) selection: Selection,
-    /// New names by old ones.
-    pub(crate) renames: BTreeMap<String, String>,
+    pub(crate) renames: Renames,
+    pub(crate) from: Option<Timestamp>,
     pub(crate) to: Option<Timestamp>,
     pub(crate) replicas: Option<i16>,
     pub(crate) resume: bool,
@@ -54,6 +58,8 @@ pub(crate) struct Request {
     pub(crate) shard: Option<Shard>,
     /// Whether the plan also reads the segments that a backup describes.
     pub(crate) scans_all: bool,
+    /// Whether an earlier run of the backup has records of these topics that an accident has taken.
+    pub(crate) leaves_loss: bool,
 }
 
 /// The parts of a restore before and after the files are moved, and the part after the shards.
@@ -100,6 +106,8 @@ pub(crate) struct Remarks {
     pub(crate) faults: Vec<String>,
     /// The records that the plan could not read. The load finds that out for itself.
     pub(crate) unread: Vec<String>,
+    /// The keys of the segments that have to be thawed first.
+    pub(crate) cold_keys: Vec<String>,
     /// The questions that the destination can't answer beforehand.
     pub(crate) unchecked: Vec<String>,
     /// The things that the operator has to do afterwards, apart from [`Plan::outside`].
@@ -197,6 +205,11 @@ pub(super) struct Progress {
 }
 
 impl Request {
+    /// Whether the restore only puts these topics beside those of the applications.
+    pub(crate) fn is_beside<'a>(&self, mut topics: impl Iterator<Item = &'a String>) -> bool {
+        !self.restores_groups && topics.all(|topic| self.renames.new_name(topic) != *topic)
+    }
+
     pub(super) fn allows_expired_in(&self, topic: &str) -> bool {
         self.allows_expired.as_ref().is_some_and(|topics| topics.has(topic))
     }
@@ -289,6 +302,17 @@ impl Remarks {
 }
 
 impl Plan {
+    /// Returns a plan that has looked at no records.
+    pub(super) fn without_topics(remarks: Remarks, reason: &str) -> Self {
+        let verdict = Verdict::unknown(reason);
+        Self { topics: Vec::new(), verdict, acls: Vec::new(), outside: Vec::new(), producer: None, remarks }
+    }
+
+    pub(crate) fn refused(mut remarks: Remarks, obstacle: String) -> Self {
+        remarks.obstacles.push(obstacle);
+        Self::without_topics(remarks, "the restore is refused")
+    }
+
     pub(crate) fn groups(&self) -> BTreeMap<&str, usize> {
         groups_of(&self.topics)
     }

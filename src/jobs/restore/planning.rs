@@ -14,17 +14,18 @@ use super::moved_files::moved_offsets;
 use super::plan::{Candidate, Plan, Remarks, Request, Restore, Stage, TopicPlan};
 use super::survey::Lane;
 use crate::client::Intent;
+use crate::decode::UsedIds;
 use crate::jobs::copy::source::Source;
 use crate::jobs::descriptions::describe;
 use crate::jobs::destination::{Destination, check_topic};
-use crate::jobs::observer::Observer;
+use crate::jobs::observer::{Observer, counted};
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
-use crate::log::backup::manifest::Verdict;
+use crate::log::LogError;
 use crate::log::backup::topics::Commits;
 use crate::opened::hints;
 use crate::opened::source::OpenedSource;
 use crate::reader::bounds::TopicBounds;
-use crate::units::Offset;
+use crate::units::{Offset, Timestamp, TopicPartition};
 
 impl<'a> Restore<'a> {
     pub(crate) fn new(
@@ -58,8 +59,20 @@ impl<'a> Restore<'a> {
         })
     }
 
-    /// A phase that takes the topics as mutable may refuse some, and later phases skip those.
     pub(crate) fn plan(&self) -> anyhow::Result<Plan> {
+        self.plan_with(|topics, remarks| self.watch_ids(topics, remarks))
+    }
+
+    /// Whether the plan has no obstacle. The schema ids are left out, since only a reading of all records finds them.
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.plan_with(|_, _| Vec::new()).is_ok_and(|plan| plan.remarks.obstacles.is_empty())
+    }
+
+    /// A phase that takes the topics as mutable may refuse some, and later phases skip those.
+    fn plan_with(
+        &self,
+        watch_ids: impl Fn(&[TopicPlan], &mut Remarks) -> Vec<UsedIds>,
+    ) -> anyhow::Result<Plan> {
         let mut remarks = Remarks::default();
         let candidates = self.candidates(&mut remarks)?;
         let commits = self.plan_groups(&candidates, &mut remarks);
@@ -71,7 +84,16 @@ impl<'a> Restore<'a> {
         let rights = self.check_rights(&mut topics, &mut remarks);
         let producer = self.new_producer(&mut remarks);
         let acls = self.plan_acls(&topics, &rights, &mut remarks)?;
-        let ids = self.watch_ids(&topics, &mut remarks);
+        let ids = watch_ids(&topics, &mut remarks);
+        remarks.cold_keys = self.cold_keys(&topics)?;
+        if let Some(first) = remarks.cold_keys.first() {
+            let obstacle = format!(
+                "the restore needs {} in cold storage, such as the key {first}. Thaw them with `aws s3api \
+                 restore-object`; --json lists all keys in plan.cold_keys",
+                counted(remarks.cold_keys.len(), "segment")
+            );
+            return Ok(Plan::refused(remarks, obstacle));
+        }
         let lanes = self.survey(&mut topics, &ids, &mut remarks)?;
         self.plan_schemas(&mut topics, ids, &mut remarks)?;
         let are_moved = self.request.only == Some(Stage::Groups);
@@ -108,8 +130,34 @@ impl<'a> Restore<'a> {
         let mut remarks = Remarks { faults: remarks.faults, ..Remarks::default() };
         let rights = self.check_rights(&mut [], &mut remarks);
         let acls = self.plan_acls(&topics, &rights, &mut remarks)?;
-        let verdict = Verdict::unknown("--only acls looks at no records");
-        Ok(Plan { topics: Vec::new(), verdict, acls, outside: Vec::new(), producer: None, remarks })
+        Ok(Plan { acls, ..Plan::without_topics(remarks, "--only acls looks at no records") })
+    }
+
+    /// Returns the keys of the segments that the restore needs and can't read.
+    fn cold_keys(&self, topics: &[TopicPlan]) -> Result<Vec<String>, LogError> {
+        let Some(run) = self.source.source.backup() else { return Ok(Vec::new()) };
+        let mut needed = Vec::new();
+        for TopicPlan { source, description, progress, .. } in topics {
+            let saved = progress.saved.as_ref().filter(|_| self.request.resume);
+            for partition in 0..description.partitions {
+                let name = TopicPartition { topic: source.topic.clone(), partition };
+                let next = saved.and_then(|saved| Some(Offset(saved.partitions.get(&partition)?.next)));
+                let all = run.segments(&name);
+                // A restore also reads the batch before its first record, to compare it or to look for gaps.
+                let first = match (next, self.period_of(&source.topic)) {
+                    (Some(next), _) => all.partition_point(|one| one.saved.name.end < next),
+                    (None, [from, _]) => all
+                        .iter()
+                        .take_while(|one| Some(one.saved.name.newest.0) < from)
+                        .count()
+                        .saturating_sub(1),
+                };
+                needed.push((name.to_string(), &all[first..]));
+            }
+        }
+        run.runs.cold_keys(
+            needed.iter().flat_map(|(name, segments)| segments.iter().map(|one| one.saved.file(name))),
+        )
     }
 
     /// Reads the `offsets` of each lane, and fits the topics to these records. Returns the scans of each topic.
@@ -154,10 +202,10 @@ impl<'a> Restore<'a> {
         descriptions.failure.map_or(Ok(()), Err).context("the source's configurations")?;
         let sources = names.iter().map(|old| self.topic_source(old)).collect::<Result<Vec<_>, _>>()?;
         let new_names = Vec::from_iter(names.iter().map(|old| self.new_name(old)));
-        let progress = self.read_destination(&new_names)?;
+        let progress = self.read_destination(&Vec::from_iter(new_names.iter().map(String::as_str)))?;
         let candidates = sources.into_iter().zip(descriptions.all).zip(progress).map(
             |((source, description), progress)| Candidate {
-                name: self.new_name(&source.topic).to_owned(),
+                name: self.new_name(&source.topic),
                 source,
                 description,
                 progress,
@@ -167,8 +215,14 @@ impl<'a> Restore<'a> {
         self.leave_out_schemas_topic(candidates)
     }
 
-    pub(super) fn new_name<'b>(&'b self, old: &'b str) -> &'b str {
-        self.request.renames.get(old).map_or(old, String::as_str)
+    pub(super) fn new_name(&self, old: &str) -> String {
+        self.request.renames.new_name(old)
+    }
+
+    /// A record may be older or much newer than its schema, so the registry's topic is restored whole.
+    fn period_of(&self, topic: &str) -> [Option<Timestamp>; 2] {
+        [self.request.from, self.request.to]
+            .map(|time| time.filter(|_| topic != self.source.options.schemas_topic))
     }
 
     fn choose_topics<'b>(&self, mut names: Vec<&'b str>) -> anyhow::Result<Vec<&'b str>> {
@@ -178,7 +232,7 @@ impl<'a> Restore<'a> {
         }
         selection.abandoned_in(&self.source.source).for_each(|text| self.observer.warn(text));
         names.retain(|name| selection.has(name));
-        let is_named = |name: &str| selection.spells(name) || renames.contains_key(name);
+        let is_named = |name: &str| selection.spells(name) || renames.named.contains_key(name);
         let of_services: Vec<_> =
             names.extract_if(.., |name| is_service_topic(name) && !is_named(name)).collect();
         if !of_services.is_empty() {
@@ -187,19 +241,8 @@ impl<'a> Restore<'a> {
                 some_of(&of_services)
             ));
         }
-        if let Some(run) = self.source.source.backup() {
-            for former in
-                run.topics.former.iter().filter(|former| former.is_whole() && selection.has(&former.name))
-            {
-                let address = run.runs.address_of(former.last_run.number);
-                self.observer.warn(format!(
-                    "an earlier topic {} is not restored; its last state is in the SOURCE {address}",
-                    former.name
-                ));
-            }
-        }
         ensure!(!names.is_empty(), "the source has no topic to restore");
-        for (old, new) in renames {
+        for (old, new) in &renames.named {
             ensure!(
                 names.contains(&old.as_str()) || selection.excludes(old),
                 "--rename {old}={new}: no such topic is restored"
@@ -207,8 +250,8 @@ impl<'a> Restore<'a> {
         }
         let mut new_names = BTreeSet::new();
         for new in names.iter().map(|old| self.new_name(old)) {
-            check_topic(new)?;
-            ensure!(new_names.insert(new), "--rename: two topics would be called {new}");
+            check_topic(&new)?;
+            ensure!(new_names.insert(new.clone()), "--rename: two topics would be called {new}");
         }
         Ok(names)
     }
@@ -216,8 +259,7 @@ impl<'a> Restore<'a> {
     fn topic_source(&self, topic: &str) -> anyhow::Result<Source> {
         let options = &self.source.options;
         let source = Source {
-            // A record may be older than its schema.
-            bounds: TopicBounds::until(self.request.to.filter(|_| topic != options.schemas_topic)),
+            bounds: TopicBounds::between(self.period_of(topic)),
             passes_open_transactions: !self.request.is_interim,
             ..Source::new(self.source.clone(), topic, options.chosen_for(topic).isolation)
         };

@@ -203,6 +203,7 @@ impl Restore<'_> {
         let catalog = &self.source.source;
         let origin = catalog.backup().map_or_else(|| catalog.spec.clone(), |run| run.identity());
         let mut variant = vec![origin, source.topic.clone()];
+        variant.extend(self.request.from.map(|from| format!("from {}", from.0)));
         variant.extend(self.request.to.map(|to| format!("to {}", to.0)));
         variant.extend(new_ids.iter().map(|(old, new)| format!("{old}={new}")));
         let mut open_transactions = BTreeMap::new();

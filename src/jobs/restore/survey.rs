@@ -18,7 +18,7 @@ use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, count};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::{InBatch, Order, Work};
-use crate::units::{PartitionId, Timestamp};
+use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::records::visible::BatchDamage;
 use crate::view::scope::Isolation;
 
@@ -72,7 +72,10 @@ impl Restore<'_> {
             remarks.faults.extend(
                 source.gaps().iter().filter(|gap| source.status_of(gap) > 0).map(ToString::to_string),
             );
-            wanted.extend(source.views()?.into_iter().map(|view| source.wanted(view, None)));
+            for view in source.views()? {
+                let [from, _] = source.bounds.of(&view.partition.name);
+                wanted.push(source.wanted(view, from));
+            }
             owners.resize(wanted.len(), index);
         }
         let mut lanes = Vec::new();
@@ -80,7 +83,16 @@ impl Restore<'_> {
         let mut behind_cut = Vec::new();
         for (lane, planned) in plan::plan(self.source.lend(), &wanted).into_iter().enumerate() {
             let topic = &mut topics[owners[lane]];
-            let planned = topic.source.checked(planned)?;
+            let mut planned = topic.source.checked(planned)?;
+            // A time such as `--from last-7d` moves on between the attempts, and must not skip records behind the restored ones.
+            let saved =
+                topic.progress.saved.as_ref().filter(|_| self.request.resume && self.request.from.is_some());
+            if let Some(place) =
+                saved.and_then(|saved| saved.partitions.get(&planned.snapshot.partition.name.partition))
+            {
+                planned.offsets.start =
+                    planned.offsets.start.min(Offset(place.first).max(planned.snapshot.start()?));
+            }
             remarks.faults.extend(planned.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
             remarks.faults.extend(self.add_partition(topic, &planned)?);
             let piece = |offsets| {

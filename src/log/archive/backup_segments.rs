@@ -127,7 +127,7 @@ impl SegmentFiles {
             let object =
                 self.remote.clone().zip(self.run.runs.store.remote.as_ref()).map(|(remote, place)| {
                     let listed =
-                        ListedObject { key: place.key(&file.path), len: file.bytes, etag: None, modified };
+                        ListedObject { modified, ..ListedObject::new(place.key(&file.path), file.bytes) };
                     Object::new(listed, self.number(index), remote)
                 });
             let name = SegmentFile::live(self.segments[index].base, FileType::Log);

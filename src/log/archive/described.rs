@@ -161,10 +161,7 @@ impl<'a> Attaching<'a> {
         };
         self.remotes.insert(name.to_owned(), remote.clone());
         let etag = if let Some(Version::Etag(etag)) = &file.version { Some(etag.clone()) } else { None };
-        Ok((
-            remote,
-            ListedObject { key: key.to_owned(), len: file.bytes, etag, modified: SystemTime::UNIX_EPOCH },
-        ))
+        Ok((remote, ListedObject { etag, ..ListedObject::new(key.to_owned(), file.bytes) }))
     }
 
     fn put(

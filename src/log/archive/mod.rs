@@ -44,7 +44,7 @@ use crate::log::archive::prefix::Prefix;
 use crate::log::archive::sparse::TarFile;
 use crate::log::backup::manifest::Document;
 use crate::log::backup::names::RUNS;
-use crate::log::backup::opening::{OpenRun, Wanted};
+use crate::log::backup::opening::{OpenRun, View, Wanted};
 use crate::log::backup::runs::Runs;
 use crate::log::backup::scope::RunScope;
 use crate::log::backup::store::{RemoteStore, Store};
@@ -177,13 +177,14 @@ impl Archives {
         if !files::is_file(&path.join(BACKUP_MARK)) && !has_runs() {
             return Ok(part);
         }
-        self.attach_run(access.store(path)?, access.as_of.map_or(Wanted::Newest, Wanted::AsOf), access)
+        let run = access.as_of.map_or(Wanted::Newest, Wanted::AsOf);
+        self.attach_run(access.store(path)?, View { run, is_history: false }, access)
     }
 
-    /// Opens `BACKUP/run-N` or `BACKUP/history`, if `path` is or lies in it.
+    /// Opens a view such as `BACKUP/run-N` or `BACKUP/history`, if `path` is or lies in it.
     fn attach_named_run(&mut self, path: &Path, access: &Access) -> Result<bool, LogError> {
-        let named = path.ancestors().find_map(|run| run.parent().zip(Wanted::parse(files::name_of(run))));
-        let Some((root, wanted)) = named.filter(|_| !files::exists(path)) else { return Ok(false) };
+        let named = path.ancestors().find_map(|run| run.parent().zip(View::parse(files::name_of(run))));
+        let Some((root, view)) = named.filter(|_| !files::exists(path)) else { return Ok(false) };
         if !is_bucket(root) || root.ancestors().any(is_called_tar) {
             self.attach_files(root, access, None)?;
         }
@@ -191,19 +192,21 @@ impl Archives {
         let Some(store) = access.store(root).ok().filter(|store| store.is_backup().unwrap_or(false)) else {
             return Ok(false);
         };
-        if access.as_of.is_some() {
+        if access.as_of.is_some() && view.run != Wanted::Newest {
             return Err(store.fault("", "both as_of and the path choose a run; leave one of them out"));
         }
-        self.attach_run(store, wanted, access).map(|_| true)
+        let run = access.as_of.map_or(view.run, Wanted::AsOf);
+        self.attach_run(store, View { run, ..view }, access).map(|_| true)
     }
 
-    fn attach_run(&mut self, store: Store, wanted: Wanted, access: &Access) -> Result<String, LogError> {
+    fn attach_run(&mut self, store: Store, view: View, access: &Access) -> Result<String, LogError> {
         let remote = store
             .remote
             .as_ref()
             .map(|remote| Arc::new(Remote::new(remote.bucket.clone(), cache_in(&access.room))));
         let runs = Runs::open_existing(&Arc::new(store))?;
-        let (mut run, logs) = OpenRun::new(runs, wanted, access.options.wanted.as_ref())?;
+        let (mut run, logs) = OpenRun::new(runs, view, access.options.wanted.as_ref())?;
+        run.warn_if_removed();
         run.scope = access.runs;
         if access.options.nocut {
             run.ignore_cut();

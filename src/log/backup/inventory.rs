@@ -11,7 +11,7 @@ use crate::log::LogError;
 use crate::log::backup::facts::RecordFacts;
 use crate::log::backup::manifest::{Contents, Document, Run};
 use crate::log::backup::names::{self, RunNumber, SegmentName};
-use crate::log::backup::store::Store;
+use crate::log::backup::store::{Store, or_cold};
 use crate::log::backup::topics::{Log, Topic, Topics};
 use crate::log::transactions::outcomes::Aborted;
 use crate::threads::side_by_side::Crew;
@@ -180,8 +180,11 @@ impl Inventory {
         if new.0.is_empty() {
             return Ok(lists);
         }
-        while let Some(last) = lists.pop_if(|last| last.bytes < FULL_BYTES.min(2 * new.estimated_bytes())) {
-            let mut both = Self::read(store, &[last], needed)?;
+        while let Some(last) =
+            lists.last().filter(|last| last.bytes < FULL_BYTES.min(2 * new.estimated_bytes()))
+        {
+            let Ok(mut both) = or_cold(Self::read(store, std::slice::from_ref(last), needed))? else { break };
+            lists.pop();
             both.append(new);
             new = both;
         }
@@ -208,7 +211,10 @@ fn thin_out(
 ) -> Result<Vec<Document>, LogError> {
     let mut kept = Vec::new();
     for list in lists {
-        let rest = store.read::<Inventory>(&list)?.only(needed);
+        let Ok(rest) = or_cold(store.read::<Inventory>(&list).map(|all| all.only(needed)))? else {
+            kept.push(list);
+            continue;
+        };
         match rest.estimated_bytes() {
             0 => {}
             bytes if bytes < list.bytes / 4 => kept.push(store.write(run, "inventory", &rest)?),

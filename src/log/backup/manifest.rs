@@ -81,6 +81,9 @@ pub(crate) struct Check {
     pub(crate) time_ms: Timestamp,
     /// The size of the listing.
     pub(crate) files: usize,
+    /// The number of those files that are in cold storage.
+    #[serde(default)]
+    pub(crate) cold_files: usize,
     /// The runs that lack a file.
     pub(crate) damaged_runs: Vec<Range<RunNumber>>,
     /// The next check, if it has begun and has found nothing new so far.
@@ -93,6 +96,8 @@ pub(crate) struct Check {
 pub(crate) struct UnfinishedCheck {
     pub(crate) time_ms: Timestamp,
     pub(crate) files: usize,
+    #[serde(default)]
+    pub(crate) cold_files: usize,
     /// The first run of the next slice.
     pub(crate) next_run: RunNumber,
 }

@@ -20,10 +20,12 @@
 //! | `history` | all kept runs as one source; the summaries of runs |
 //! | `rebuilding` | a corrupt segment, from the batches of other runs |
 //! | `survey` | finds missing files by a listing |
+//! | `cold` | finds the files in cold storage |
 //! | `check` | compares all files with their checksums |
 
 pub(crate) mod check;
 pub(crate) mod clock;
+mod cold;
 pub(crate) mod directory;
 mod documents;
 pub(crate) mod facts;

@@ -118,6 +118,15 @@ pub(crate) fn shown_run(run: RunNumber) -> String {
     format!("run-{run}")
 }
 
+/// Returns the name under which the runs up to this one are shown as one data directory.
+pub(crate) fn history_to(run: RunNumber) -> String {
+    format!("{HISTORY}-to-{run}")
+}
+
+pub(super) fn parse_history_to(name: &str) -> Option<RunNumber> {
+    name.strip_prefix(HISTORY)?.strip_prefix("-to-")?.parse().ok()
+}
+
 pub(crate) fn parse_shown_run(name: &str) -> Option<RunNumber> {
     name.strip_prefix("run-")?.parse().ok()
 }

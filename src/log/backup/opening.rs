@@ -1,6 +1,6 @@
 //! Chooses the run that a reader wants, and finds its segments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use crate::log::LogError;
@@ -22,8 +22,14 @@ pub(crate) enum Wanted {
     Newest,
     Number(RunNumber),
     AsOf(Timestamp),
-    /// All kept runs as one.
-    History,
+}
+
+/// The part of a backup that a SOURCE names.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct View {
+    pub(crate) run: Wanted,
+    /// Whether it also has the records of all kept runs before that one.
+    pub(crate) is_history: bool,
 }
 
 /// A run that is open for reading, or the history up to it.
@@ -38,7 +44,7 @@ pub(crate) struct OpenRun {
     pub(crate) scope: RunScope,
     /// Of the topics that were opened.
     segments: BTreeMap<TopicPartition, Arc<[ShownSegment]>>,
-    wanted: Wanted,
+    view: View,
     /// The first warning about the history of each topic. The newest run's cut knows nothing of such older records.
     doubts: BTreeMap<String, String>,
     /// The topics of the oldest kept run, if they can be read.
@@ -46,14 +52,18 @@ pub(crate) struct OpenRun {
     way_out: OnceLock<String>,
 }
 
-impl Wanted {
+impl View {
     /// Parses the name behind the path of a backup.
     pub(crate) fn parse(name: &str) -> Option<Self> {
-        if name == names::HISTORY {
-            Some(Self::History)
-        } else {
-            names::parse_shown_run(name).map(Self::Number)
+        if let Some(number) = names::parse_shown_run(name) {
+            return Some(Self { run: Wanted::Number(number), is_history: false });
         }
+        let run = if name == names::HISTORY {
+            Wanted::Newest
+        } else {
+            Wanted::Number(names::parse_history_to(name)?)
+        };
+        Some(Self { run, is_history: true })
     }
 }
 
@@ -61,19 +71,20 @@ impl OpenRun {
     /// With `only`, it may leave out the logs of the other topics.
     pub(in crate::log) fn new(
         runs: Runs,
-        wanted: Wanted,
+        view: View,
         only: Option<&WantedTopics>,
     ) -> Result<(Self, ShownLogs), LogError> {
-        let number = match wanted {
-            Wanted::Newest | Wanted::History => runs.last,
+        let number = match view.run {
+            Wanted::Newest => runs.last,
             Wanted::Number(number) => number,
             Wanted::AsOf(time) => last_begun_by(&runs, time)?.unwrap_or(0),
         };
-        let remains = if is_stored(&runs, number)? { None } else { Some(remains_of_deleted(&runs, wanted)?) };
+        let remains =
+            if is_stored(&runs, number)? { None } else { Some(remains_of_deleted(&runs, view.run)?) };
         let stamp = remains.as_ref().map(|(stamp, _)| *stamp);
         let read = match remains {
             Some((_, topics)) => read_run(&runs, runs.last, Some(topics), only),
-            None if wanted == Wanted::History => history::read(&runs, only),
+            None if view.is_history && runs.kept.contains(number) => history::read(&runs, number, only),
             None => read_run(&runs, number, None, only),
         };
         let (holder, topics, logs) = read.map_err(|error| with_way_out(&runs, error))?;
@@ -91,13 +102,36 @@ impl OpenRun {
                 stamp,
                 holder,
                 topics,
-                wanted,
+                view,
                 doubts,
                 oldest: OnceLock::new(),
                 way_out: OnceLock::new(),
             },
             logs,
         ))
+    }
+
+    pub(in crate::log) fn warn_if_removed(&self) {
+        let rest = if self.stamp == self.holder.stamp() {
+            "Its files stay only until the end of the grace period"
+        } else {
+            "It still has only the topics and partitions that were deleted, truncated or left out after it"
+        };
+        if !self.runs.kept.contains(self.stamp.number) {
+            tracing::warn!("run {} was removed. {rest}", self.stamp.number);
+        }
+    }
+
+    /// Returns the size of the segments in the history of some topics. `None` if that can't be found out quickly.
+    pub(crate) fn history_bytes(&self, last: RunNumber, topics: &WantedTopics) -> Option<u64> {
+        if self.runs.kept.contains(last) && !history::opens_quickly(&self.runs, last, topics) {
+            return None;
+        }
+        let view = View { run: Wanted::Number(last), is_history: true };
+        let (history, _) = Self::new(self.runs.clone(), view, Some(topics)).ok()?;
+        let named = BTreeSet::from_iter(&topics.named);
+        let logs = history.segments.iter().filter(|(name, _)| named.contains(&name.topic));
+        Some(logs.flat_map(|(_, segments)| segments.iter()).map(|segment| segment.saved.bytes).sum())
     }
 
     pub(in crate::log) fn obey_cut(&mut self) {
@@ -133,11 +167,16 @@ impl OpenRun {
 
     /// Returns the name under which it is shown in its backup.
     pub(crate) fn name(&self) -> String {
-        if self.wanted == Wanted::History {
-            names::HISTORY.to_owned()
-        } else {
-            names::shown_run(self.stamp.number)
+        match self.view.run {
+            _ if !self.is_history() => names::shown_run(self.stamp.number),
+            Wanted::Number(last) => names::history_to(last),
+            Wanted::Newest | Wanted::AsOf(_) => names::HISTORY.to_owned(),
         }
+    }
+
+    /// Returns a name for it that needs no `as_of`, and that later runs add nothing to.
+    pub(crate) fn pinned_name(&self) -> String {
+        if self.is_history() { names::history_to(self.stamp.number) } else { self.name() }
     }
 
     pub(crate) fn log(&self, partition: &TopicPartition) -> Option<&Log> {
@@ -148,13 +187,13 @@ impl OpenRun {
         self.segments.get(partition).map_or(&[], |segments| segments)
     }
 
-    pub(crate) fn is_history(&self) -> bool {
-        self.wanted == Wanted::History
+    pub(crate) const fn is_history(&self) -> bool {
+        self.view.is_history
     }
 
     /// Whether the user has written `BACKUP/run-N`, which means the same records at any time.
     pub(crate) const fn is_named_by_number(&self) -> bool {
-        matches!(self.wanted, Wanted::Number(_))
+        matches!(self.view, View { run: Wanted::Number(_), is_history: false })
     }
 
     /// Returns the SOURCE that names it.
@@ -164,11 +203,11 @@ impl OpenRun {
 
     /// Returns a text that stays the same as long as the records do, also after a move of the backup.
     pub(crate) fn identity(&self) -> String {
-        match self.wanted {
-            Wanted::History => {
-                format!("history of {} runs to {}", self.runs.numbers().count(), self.stamp.time_ms.0)
-            }
-            _ => format!("run of {}", self.stamp.time_ms.0),
+        let Stamp { number, time_ms } = self.stamp;
+        if self.is_history() {
+            format!("history of {} runs to {}", self.runs.kept.up_to(number).count(), time_ms.0)
+        } else {
+            format!("run of {}", time_ms.0)
         }
     }
 
@@ -221,10 +260,7 @@ impl OpenRun {
     }
 
     fn first_earlier_run(&self) -> Option<RunNumber> {
-        self.runs
-            .numbers()
-            .next()
-            .filter(|first| *first < self.stamp.number && self.wanted != Wanted::History)
+        self.runs.numbers().next().filter(|first| *first < self.stamp.number && !self.is_history())
     }
 }
 
@@ -268,19 +304,15 @@ fn is_stored(runs: &Runs, number: RunNumber) -> Result<bool, LogError> {
         return Ok(number <= runs.last);
     }
     // A writer that came too late leaves a manifest without a copy.
-    let is_waiting = runs.store.get(&names::manifest(number))?.is_some()
-        && runs.store.get(&names::manifest_copy(number))?.is_some();
-    if is_waiting {
-        tracing::warn!("run {number} was removed. Its files stay only until the end of the grace period");
-    }
-    Ok(is_waiting)
+    Ok(runs.store.get(&names::manifest(number))?.is_some()
+        && runs.store.get(&names::manifest_copy(number))?.is_some())
 }
 
 /// Of a deleted run, only those topics are left whose last state it had.
 fn remains_of_deleted(runs: &Runs, wanted: Wanted) -> Result<(Stamp, Topics), LogError> {
     let Topics { mut former, .. } = runs.store.read(&runs.get(runs.last)?.contents.topics)?;
     let is_wanted = |stamp: &Stamp| match wanted {
-        Wanted::Newest | Wanted::History => false,
+        Wanted::Newest => false,
         Wanted::Number(number) => stamp.number == number,
         Wanted::AsOf(time) => stamp.time_ms <= time,
     };
@@ -291,10 +323,6 @@ fn remains_of_deleted(runs: &Runs, wanted: Wanted) -> Result<(Stamp, Topics), Lo
             .fault("", format!("the backup has no {which}; `topicfs backup --list` shows its runs")));
     };
     former.retain(|former| former.last_run == stamp);
-    tracing::warn!(
-        "run {} was removed. It still has only the topics and partitions that were deleted, truncated or left out after it",
-        stamp.number
-    );
     for FormerTopic { topic, .. } in former.iter_mut().filter(|former| !former.is_whole()) {
         // Empty partitions take the place of those that were not truncated, so that a restore keeps the numbers.
         for partition in 0..topic.description.partitions {

@@ -23,7 +23,7 @@ pub(crate) const MARK_TEXT: &str =
 const PAGE: RunNumber = 1000;
 
 /// The runs of a backup.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Runs {
     pub(crate) store: Arc<Store>,
     /// The last run that was committed; 0 if there is none.
@@ -35,7 +35,7 @@ pub(crate) struct Runs {
 }
 
 /// The files in `runs/`.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct RunFiles {
     /// In order. The first ones may be of removed runs. Of the many runs in a bucket, only the first and the last ones are here.
     pub(crate) manifests: Vec<RunNumber>,
@@ -104,6 +104,11 @@ impl Runs {
     /// Returns the SOURCE that names a run of this backup.
     pub(crate) fn address_of(&self, run: RunNumber) -> String {
         self.store.root.join(names::shown_run(run)).display().to_string()
+    }
+
+    /// Returns the SOURCE that names the history up to a run.
+    pub(crate) fn address_of_history_to(&self, run: RunNumber) -> String {
+        self.store.root.join(names::history_to(run)).display().to_string()
     }
 }
 

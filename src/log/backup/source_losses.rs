@@ -1,11 +1,12 @@
 //! The saved records that the source has lost between two runs. Each run passes the list on, as long as the backup has these records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::log::backup::kept::Kept;
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::opening::OpenRun;
-use crate::log::backup::topics::{FormerTopic, LossKind, SourceLoss, Succession, Topics};
+use crate::log::backup::topics::{FormerTopic, Log, LossKind, SourceLoss, Succession, Topics};
+use crate::units::Offset;
 
 impl Topics {
     /// Adds a loss. The partitions of a topic share an entry if they are added in a row.
@@ -43,17 +44,39 @@ impl Topics {
         losses.into_iter().for_each(|loss| self.add_loss(loss));
     }
 
-    /// Returns the losses whose records the backup may still have. A spared run can outlive the last one before a loss.
-    pub(crate) fn recoverable_losses<'a>(&'a self, kept: &'a Kept) -> impl Iterator<Item = &'a SourceLoss> {
-        self.source_losses
-            .iter()
-            .filter(|loss| kept.up_to(loss.last_run).next().is_some() || self.last_state(loss).is_some())
+    /// Returns the losses whose records the backup may still have, with those of whole topics.
+    pub(crate) fn recoverable_losses(&self, kept: &Kept) -> Vec<SourceLoss> {
+        let noted = self.source_losses.iter().filter(|loss| self.is_recoverable(loss, kept));
+        let mut all = Vec::from_iter(noted.cloned());
+        let mut later_names = BTreeSet::from_iter(self.current.keys());
+        for former @ FormerTopic { name, last_run, topic, recreated_by, .. } in self.former.iter().rev() {
+            let is_recreated = !later_names.insert(name);
+            // Earlier runs may have the records of an empty log. Segments whose documents are lost can't be restored.
+            let may_have_records =
+                |log: &Log| log.end > Offset(0) && (log.last_batch.is_some() || !log.lacks_files);
+            if former.is_whole() && topic.logs.values().any(may_have_records) {
+                all.push(SourceLoss {
+                    topic: name.clone(),
+                    kind: if is_recreated { LossKind::Recreation } else { LossKind::Gone },
+                    last_run: last_run.number,
+                    noticed_by: recreated_by.unwrap_or(last_run.number + 1),
+                    partitions: topic.logs.keys().map(|partition| (*partition, None)).collect(),
+                });
+            }
+        }
+        all.sort_by(|one, other| (one.noticed_by, &one.topic).cmp(&(other.noticed_by, &other.topic)));
+        all
     }
 
-    /// Returns the logs that stay for a truncation until `--forget`.
+    /// A spared run can outlive the last one before a loss.
+    pub(crate) fn is_recoverable(&self, loss: &SourceLoss, kept: &Kept) -> bool {
+        kept.up_to(loss.last_run).next().is_some() || self.last_state(loss).is_some()
+    }
+
+    /// Returns the logs that stay for a loss until `--forget`.
     pub(crate) fn last_state(&self, loss: &SourceLoss) -> Option<&FormerTopic> {
         self.former.iter().find(|former| {
-            loss.kind == LossKind::Truncation
+            loss.kind != LossKind::Deletion
                 && former.last_run.number == loss.last_run
                 && former.name == loss.topic
         })
@@ -61,20 +84,23 @@ impl Topics {
 }
 
 impl OpenRun {
-    /// Returns its topics with those losses whose records it lacks, and an earlier run still has.
-    pub(crate) fn topics_with_losses(&self) -> Topics {
+    /// Returns its topics, and the losses whose records it lacks and the backup still has.
+    pub(crate) fn topics_and_losses(&self) -> (Topics, Vec<SourceLoss>) {
         let mut topics = self.topics.clone();
         topics.infer_losses(self.stamp.number);
-        // A later run may have forgotten a truncated log.
+        // A later run may have forgotten a former topic.
         let later = self.runs.newest.as_ref().filter(|newest| newest.number > self.stamp.number);
         if let Some(Ok(Topics { former, .. })) =
             later.map(|newest| self.runs.store.read(&newest.contents.topics))
         {
-            topics.former = former;
+            let left = BTreeSet::from_iter(former.iter().map(|one| (&one.name, one.last_run.number)));
+            topics.former.retain(|own| {
+                self.runs.kept.contains(own.last_run.number)
+                    || left.contains(&(&own.name, own.last_run.number))
+            });
         }
-        let is_lacking = |loss: &&SourceLoss| loss.kind == LossKind::Truncation || !self.is_history();
-        topics.source_losses =
-            topics.recoverable_losses(&self.runs.kept).filter(is_lacking).cloned().collect();
-        topics
+        let mut losses = topics.recoverable_losses(&self.runs.kept);
+        losses.retain(|loss| loss.kind != LossKind::Deletion || !self.is_history());
+        (topics, losses)
     }
 }

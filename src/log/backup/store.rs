@@ -8,7 +8,6 @@ use std::io::{self, ErrorKind, Write};
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use tempfile::TempPath;
@@ -19,7 +18,7 @@ use crate::log::backup::directory::{Directory, SINGLE_WRITER_ADVICE, Writers};
 use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{self, RunNumber};
 use crate::net::s3::writing::Encryption;
-use crate::net::s3::{Bucket, Depth, ListedObject};
+use crate::net::s3::{Bucket, Depth, InColdStorage, ListedObject};
 use crate::storage::cache::room::nameless_in;
 use crate::storage::files;
 use crate::storage::files::attached::stored::StoredFile;
@@ -67,8 +66,14 @@ pub(crate) enum Published {
     Taken,
 }
 
-/// Gets the path of a file below the root, and its size.
-type Visit<'a> = &'a mut dyn FnMut(&str, u64) -> ControlFlow<()>;
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ListedFile {
+    pub(crate) bytes: u64,
+    pub(crate) is_cold: bool,
+}
+
+/// Gets the path of a file below the root.
+type Visit<'a> = &'a mut dyn FnMut(&str, ListedFile) -> ControlFlow<()>;
 
 impl Store {
     pub(crate) fn new(root: PathBuf, remote: Option<RemoteStore>) -> Self {
@@ -116,9 +121,7 @@ impl Store {
         let mut bytes = vec![0; positions.end.saturating_sub(positions.start).min(MAX_FILE_BYTES) as usize];
         let read = match &self.remote {
             Some(remote) => {
-                let object =
-                    ListedObject { key: remote.key(key), len, etag: None, modified: SystemTime::UNIX_EPOCH };
-                remote.bucket.read(&object, positions.start, &mut bytes)
+                remote.bucket.read(&ListedObject::new(remote.key(key), len), positions.start, &mut bytes)
             }
             None => files::open(&path)
                 .and_then(|file| files::read_full(&file, &mut bytes, positions.start))
@@ -208,7 +211,7 @@ impl Store {
             }
             let flow = match unless_missing(files::lstat(&self.root.join(prefix).join(name)))? {
                 Some(stat) if stat.is_dir() => self.walk(&format!("{key}/"), "", visit)?,
-                Some(stat) => visit(&key, stat.len()),
+                Some(stat) => visit(&key, ListedFile { bytes: stat.len(), is_cold: false }),
                 None => ControlFlow::Continue(()),
             };
             if flow.is_break() {
@@ -276,7 +279,9 @@ impl RemoteStore {
 
     fn visit(&self, object: &ListedObject, visit: Visit<'_>) -> ControlFlow<()> {
         let key = object.key.strip_prefix(&self.prefix).filter(|_| !object.key.ends_with('/'));
-        key.map_or(ControlFlow::Continue(()), |key| visit(key, object.len))
+        key.map_or(ControlFlow::Continue(()), |key| {
+            visit(key, ListedFile { bytes: object.len, is_cold: object.is_cold })
+        })
     }
 
     fn upload(&self, draft: &Draft, below_root: &str, writers: Writers) -> io::Result<()> {
@@ -318,6 +323,23 @@ pub(crate) fn or_damage<T>(result: Result<T, LogError>) -> Result<Result<T, LogE
         Err(damage @ LogError::NotASource { .. }) => Ok(Err(damage)),
         other => other.map(Ok),
     }
+}
+
+/// Keeps the error of a file in cold storage, and returns any other.
+pub(crate) fn or_cold<T>(result: Result<T, LogError>) -> Result<Result<T, LogError>, LogError> {
+    match result {
+        Err(cold) if is_cold(&cold) => Ok(Err(cold)),
+        other => other.map(Ok),
+    }
+}
+
+/// Keeps the errors of both [`or_damage`] and [`or_cold`]. A run can do without such an old file.
+pub(crate) fn or_unreadable<T>(result: Result<T, LogError>) -> Result<Result<T, LogError>, LogError> {
+    or_cold(or_damage(result)).map(|kept| kept?)
+}
+
+pub(crate) fn is_cold(error: &LogError) -> bool {
+    matches!(error, LogError::Io { source, .. } if source.get_ref().and_then(|cause| cause.downcast_ref::<InColdStorage>()).is_some())
 }
 
 fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {

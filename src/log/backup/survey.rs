@@ -8,7 +8,7 @@ use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, starts};
 use crate::log::backup::manifest::{Check, Document, Run};
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::Runs;
-use crate::log::backup::store::{Store, or_damage};
+use crate::log::backup::store::{Store, or_cold, or_damage, or_unreadable};
 use crate::log::backup::topics::Topics;
 use crate::storage::files::attached::tree::hash;
 use crate::threads::side_by_side::Crew;
@@ -48,6 +48,8 @@ struct Listing {
     directories: Range<RunNumber>,
     /// Of path and size, in order.
     hashes: Vec<u64>,
+    /// The hashes of the files in cold storage, in order.
+    cold: Vec<u64>,
     manifests: Vec<RunNumber>,
     manifest_copies: BTreeSet<RunNumber>,
 }
@@ -107,6 +109,7 @@ impl Survey {
         Ok(Check {
             time_ms,
             files: self.file_count(),
+            cold_files: self.cold_count(),
             damaged_runs: self.damaged_runs(runs)?,
             unfinished: None,
         })
@@ -114,6 +117,10 @@ impl Survey {
 
     pub(crate) const fn file_count(&self) -> usize {
         self.listing.hashes.len()
+    }
+
+    pub(crate) const fn cold_count(&self) -> usize {
+        self.listing.cold.len()
     }
 
     /// Returns the runs that can't be read, or whose current topics lack a segment.
@@ -152,7 +159,7 @@ impl Survey {
             let topics: Topics = runs.store.read(&run.contents.topics)?;
             Inventory::read(&runs.store, &run.contents.inventories, &starts(topics.current.iter()))
         });
-        let Ok(inventory) = or_damage(read)? else { return Ok(true) };
+        let Ok(inventory) = or_unreadable(read)? else { return Ok(true) };
         let mut older = inventory.segments().filter(|(_, segment)| segment.run <= last_writer);
         Ok(older.any(|(log, segment)| self.lost_segments.contains_key(&log.file(segment).path)))
     }
@@ -173,6 +180,15 @@ pub(super) fn newest_whole_run(runs: &Runs) -> Result<Option<RunNumber>, LogErro
         }
     }
     Ok(None)
+}
+
+/// Returns those of the files that the listing shows in cold storage.
+pub(super) fn listed_as_cold(
+    runs: &Runs,
+    files: impl Iterator<Item = Document>,
+) -> Result<Vec<Document>, LogError> {
+    let Listing { cold, .. } = Listing::of(runs, 0..runs.last + 1)?;
+    Ok(files.filter(|file| cold.binary_search(&hash((file.path.as_str(), file.bytes))).is_ok()).collect())
 }
 
 /// Joins the neighbours among numbers that are in order.
@@ -197,22 +213,26 @@ impl Listing {
             |stripe| {
                 let stripe = stripe?;
                 listing.hashes.extend(stripe.hashes);
+                listing.cold.extend(stripe.cold);
                 listing.manifest_copies.extend(stripe.manifest_copies);
                 Ok::<(), LogError>(())
             },
         )?;
         listing.hashes.sort_unstable();
+        listing.cold.sort_unstable();
         Ok(listing)
     }
 
     fn of_stripe(store: &Store, runs: &Range<RunNumber>) -> Result<Self, LogError> {
         let mut stripe = Self::default();
-        _ = store.list_after(names::DATA, &names::directory(runs.start), &mut |key, bytes| {
+        _ = store.list_after(names::DATA, &names::directory(runs.start), &mut |key, file| {
             match names::run_of(key) {
                 Some(run) if run >= runs.end => return ControlFlow::Break(()),
                 run => stripe.manifest_copies.extend(run.filter(|run| names::manifest_copy(*run) == key)),
             }
-            stripe.hashes.push(hash((key, bytes)));
+            let hash = hash((key, file.bytes));
+            stripe.hashes.push(hash);
+            stripe.cold.extend(file.is_cold.then_some(hash));
             ControlFlow::Continue(())
         })?;
         Ok(stripe)
@@ -235,10 +255,11 @@ impl Listing {
         } else if !self.manifest_copies.contains(&number) {
             missing.insert(copy, Replaceable::Manifest(manifest));
         }
-        let inventory = match segments {
-            Segments::All => Inventory::of_run(&runs.store, &run.contents)?,
-            Segments::Added => Inventory::added_by(&runs.store, &run)?,
-        };
+        let inventory = or_cold(match segments {
+            Segments::All => Inventory::of_run(&runs.store, &run.contents),
+            Segments::Added => Inventory::added_by(&runs.store, &run),
+        })?
+        .unwrap_or_default();
         Ok(Survey { lost_segments: self.lost_segments(&inventory), missing, ..Survey::default() })
     }
 

@@ -74,6 +74,9 @@ pub(crate) struct FormerTopic {
     /// Set if the topic still existed, and only its truncated logs are here. It is the size of their segments.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) truncated_bytes: Option<u64>,
+    /// The first run that has another topic of this name. Earlier writers have not noted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) recreated_by: Option<RunNumber>,
 }
 
 /// Saved records of one topic that the source has lost.
@@ -95,6 +98,10 @@ pub(crate) enum LossKind {
     Truncation,
     /// The log start offset has moved further than retention or Kafka Streams explains.
     Deletion,
+    /// Another topic has taken the name. Earlier releases can't parse this kind and the next, so both are derived from the former topics.
+    Recreation,
+    /// The topic was deleted or hidden. That is usually intended, so users see it apart from the losses.
+    Gone,
 }
 
 /// Names a run, also after it was removed.
@@ -242,6 +249,10 @@ impl Topic {
 }
 
 impl FormerTopic {
+    pub(crate) const fn new(name: String, last_run: Stamp, topic: Topic) -> Self {
+        Self { name, last_run, topic, truncated_bytes: None, recreated_by: None }
+    }
+
     pub(crate) const fn is_whole(&self) -> bool {
         self.truncated_bytes.is_none()
     }

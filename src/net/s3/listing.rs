@@ -24,6 +24,15 @@ pub(crate) struct ListedObject {
     /// Without quotes. Some servers list none.
     pub(crate) etag: Option<String>,
     pub(crate) modified: SystemTime,
+    /// Whether its storage class can't be read at once. The class stays the same while a thawed copy exists.
+    pub(crate) is_cold: bool,
+}
+
+impl ListedObject {
+    /// Describes an object that is known without a listing.
+    pub(crate) const fn new(key: String, len: u64) -> Self {
+        Self { key, len, etag: None, modified: SystemTime::UNIX_EPOCH, is_cold: false }
+    }
 }
 
 /// Objects, and with [`Depth::OneLevel`] also the prefixes of the directories. These end with a slash.
@@ -56,6 +65,7 @@ struct Entry {
     size: u64,
     e_tag: Option<String>,
     last_modified: Option<String>,
+    storage_class: Option<String>,
 }
 
 /// Returns the query for the first page behind the key `after`, or for the page that `token` names.
@@ -91,6 +101,7 @@ pub(super) fn parse(document: &[u8]) -> io::Result<(Level, Option<String>)> {
         len: entry.size,
         etag: entry.e_tag.map(|etag| plain_etag(&etag).to_owned()).filter(|etag| !etag.is_empty()),
         modified: entry.last_modified.and_then(time).unwrap_or(SystemTime::UNIX_EPOCH),
+        is_cold: matches!(entry.storage_class.as_deref(), Some("GLACIER" | "DEEP_ARCHIVE")),
     };
     let objects = page.contents.into_iter().map(object).collect();
     let directories = page.common_prefixes.into_iter().map(|directory| decoded(directory.prefix)).collect();

@@ -30,6 +30,7 @@ use super::http::HttpError;
 use super::retry::{self, Contact, Pauses};
 use super::route::Route;
 pub(crate) use listing::{Depth, ListedObject};
+pub(crate) use refusal::InColdStorage;
 use refusal::{Action, Refusal};
 pub(crate) use server::{Addressing, S3Options};
 use server::{Location, Server};

@@ -11,6 +11,13 @@ use crate::net::aws::Credentials;
 use crate::net::http;
 
 const MAX_ERROR_BYTES: u64 = 64 * 1024;
+const COLD: &str = "InvalidObjectState";
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the object is in cold storage: restore it first, as with `aws s3api restore-object` (HTTP 403 {COLD})"
+)]
+pub(crate) struct InColdStorage;
 
 /// The purpose of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +87,7 @@ impl Refusal {
 
     /// Whether other credentials may help.
     pub(super) fn is_about_credentials(&self) -> bool {
-        self.status == StatusCode::FORBIDDEN || self.code.contains("Token")
+        self.status == StatusCode::FORBIDDEN && self.code != COLD || self.code.contains("Token")
     }
 
     /// `credentials` is `None` for an anonymous request.
@@ -111,9 +118,7 @@ impl Refusal {
                 (PermissionDenied, "the secret key doesn't match the access key")
             }
             ("RequestTimeTooSkewed", ..) => (Other, "the clock of this machine is too far from the server's"),
-            ("InvalidObjectState", ..) => {
-                (Other, "the object is in cold storage: restore it first, as with `aws s3api restore-object`")
-            }
+            (COLD, ..) => return io::Error::other(InColdStorage),
             _ if self.is_about_kms => {
                 (PermissionDenied, "the user lacks the permission kms:Decrypt for the object's key")
             }

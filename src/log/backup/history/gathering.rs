@@ -35,7 +35,7 @@ pub(super) fn gather(
     let mut faults = Vec::new();
     let mut add_runs = |walk: &mut Walk<'_>, numbers| add_runs(runs, walk, numbers, &mut faults);
     let mut spared = Walk::new(runs, chosen, None);
-    for run in &runs.kept.spared {
+    for run in runs.kept.spared.iter().filter(|run| **run <= runs.last) {
         add_runs(&mut spared, *run..run + 1)?;
     }
     let mut parts = summaries.read(&runs.store, chosen);

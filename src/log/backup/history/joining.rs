@@ -82,11 +82,12 @@ fn valid_parts<'a>(
         match parts.last().map(|(earlier, _)| *earlier) {
             Some(earlier) if !continues(stretches, earlier, stretch)? => {
                 warnings.insert(format!(
-                    "partition {} may have been truncated after run {}. Its earlier records from offset {} on are in {} or an older run",
+                    "partition {} may have been truncated after run {}. Its earlier records from offset {} on are in {} or an older run. {} joins these runs",
                     stretches.name.partition,
                     earlier.last_run.number,
                     start.min(earlier.log.end),
-                    stretches.runs.address_of(earlier.last_run.number)
+                    stretches.runs.address_of(earlier.last_run.number),
+                    stretches.runs.address_of_history_to(earlier.last_run.number)
                 ));
                 parts.retain(|(_, offsets)| offsets.start < start);
                 parts.iter_mut().for_each(|(_, offsets)| offsets.end = offsets.end.min(start));

@@ -1,4 +1,4 @@
-//! Joins all kept runs into one source, which has each record once and at its offset.
+//! Joins the kept runs up to any one into one source, which has each record once and at its offset.
 //!
 //! It reads summaries or the documents of each run, and a segment only where two logs of a partition meet within it.
 //!
@@ -42,15 +42,35 @@ use summaries::Summaries;
 const CREW: Crew = Crew::of(8);
 /// The most warnings about one topic.
 const MAX_WARNINGS: usize = 10;
+/// Within these limits, a history opens in a few seconds.
+const QUICK_SEGMENTS: usize = 1_000_000;
+const QUICK_UNSUMMARISED_RUNS: usize = 1000;
 
-/// Returns the newest run that can be read, and the topics of all runs.
-pub(super) fn read(runs: &Runs, wanted: Option<&WantedTopics>) -> Result<(Run, Topics, ShownLogs), LogError> {
+pub(super) fn opens_quickly(runs: &Runs, last: RunNumber, wanted: &WantedTopics) -> bool {
+    let Ok(summaries) = runs.get(last).and_then(|run| Summaries::of(&runs.store, &run.contents)) else {
+        return false;
+    };
+    let summarised: usize = summaries.0.iter().map(|summary| summary.runs.len()).sum();
+    summaries.segment_count(Chosen::Only(wanted)) <= QUICK_SEGMENTS
+        && runs.kept.up_to(last).count() <= summarised + QUICK_UNSUMMARISED_RUNS
+}
+
+/// Returns the newest run up to `last` that can be read, and the topics of all these runs.
+pub(super) fn read(
+    runs: &Runs,
+    last: RunNumber,
+    wanted: Option<&WantedTopics>,
+) -> Result<(Run, Topics, ShownLogs), LogError> {
+    let runs = &Runs { last, ..runs.clone() };
     let mut readable =
         runs.numbers().rev().map(|number| or_damage(with_topics(runs, number)).map(Result::ok));
     let Some((newest, topics)) = readable.find_map(Result::transpose).transpose()? else {
         return read_with(runs, Chosen::All, Summaries::default(), None);
     };
-    let summaries = Summaries::for_reader(&runs.store, &newest.contents);
+    // Spared runs are read from their own documents.
+    let is_spared = last < runs.kept.first_run;
+    let summaries =
+        if is_spared { Summaries::default() } else { Summaries::for_reader(&runs.store, &newest.contents) };
     let chosen = Chosen::new(wanted, |name| {
         topics.all().any(|(known, _)| known == name)
             || summaries.0.iter().any(|summary| summary.topics.contains_key(name))
@@ -80,7 +100,8 @@ fn read_with(
     let (newest, mut topics) = known.map_or_else(|| with_topics(runs, last), Ok)?;
     add_last_states(runs, &collected, last, &mut topics)?;
     // Without this list, readers still report each lost file that they meet.
-    let lost = newest.contents.lost.as_ref().map(|lost| runs.store.read(lost)).transpose();
+    let last_checked = runs.newest.as_ref().unwrap_or(&newest);
+    let lost = last_checked.contents.lost.as_ref().map(|lost| runs.store.read(lost)).transpose();
     let lost: BTreeSet<String> = or_damage(lost)?.ok().flatten().unwrap_or_default();
     let shown = join(runs, &collected, &lost, &mut topics)?;
     drop(collected);
@@ -133,8 +154,9 @@ fn join(
         let Some(topic) = topics.current.get(name) else { continue };
         let warning = |run| {
             format!(
-                "the records of an earlier topic of this name are only in its own runs, up to {}",
-                runs.address_of(run)
+                "the records of an earlier topic of this name are only in its own runs, up to {}. {} joins these runs",
+                runs.address_of(run),
+                runs.address_of_history_to(run)
             )
         };
         shown.warnings.insert(name.clone(), history.earlier_topics.iter().copied().map(warning).collect());
