@@ -191,7 +191,9 @@ impl Typed<'_> {
             named: topics.iter().map(|name| (*name).to_owned()).collect(),
             schemas: String::new(),
         };
-        let bytes = is_printed.then(|| self.run.history_bytes(end, &wanted)).flatten();
+        // Opening a history takes memory, which a load may need.
+        let bytes =
+            (is_printed && !self.args.execute).then(|| self.run.history_bytes(end, &wanted)).flatten();
         let size = bytes
             .map_or_else(|| "It may be large".to_owned(), |bytes| format!("It has {}", with_unit(bytes)));
         let erased = if self.chosen.may_be_compacted(topics) {

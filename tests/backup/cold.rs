@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::Session;
 use super::restore::PROPERTIES;
+use super::runs::DELETE;
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::process::{Run, lossy};
 use crate::common::store::refusal;
@@ -76,5 +77,8 @@ fn the_plan_names_the_keys_to_thaw() {
     session.run("topicfs restore --execute $B $K u; topicfs restore --execute $B $K t --from $(cat time) --rename t=new; holds 5 6 $K new");
     freeze(&session, is_first_segment, true);
     session.run("topicfs restore --execute $B $K t; holds 1 6 $K t");
+    session.run(&format!("{DELETE}; add t 7 7; topicfs backup d $B"));
+    freeze(&session, |key| key.contains("data/00000003/") && key.contains("topics"), false);
+    session.says(2, "topicfs restore $B $K t", "topicfs restore s3://logs/b/history-to-3");
     broker.stop(&mut kafka);
 }

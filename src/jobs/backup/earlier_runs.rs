@@ -115,9 +115,7 @@ impl<'a> Chosen<'a> {
         if self.run.is_history() || !self.run.runs.kept.contains(number) {
             return Ok(None);
         }
-        let Some((stamp, earlier)) = rescues::last_readable_run(&self.run.runs, number)? else {
-            return Ok(None);
-        };
+        let Some(earlier) = self.topics_of(&self.run.runs.get(number)?)? else { return Ok(None) };
         let mut gain = 0;
         for SourceLoss { topic, partitions, .. } in
             rescue.losses.iter().filter(|loss| loss.last_run >= number)
@@ -131,7 +129,7 @@ impl<'a> Chosen<'a> {
         let lack = self.lack_of(number, &earlier);
         // A deletion may be routine, and must not cost newer records.
         let is_worth_it = gain > 0 && (rescue.kind() != LossKind::Deletion || lack == Lack::default());
-        Ok(is_worth_it.then_some(Replacement { stamp, gain: Gain::Lost(gain), lack }))
+        Ok(is_worth_it.then_some(Replacement { stamp: rescue.end, gain: Gain::Lost(gain), lack }))
     }
 
     /// Returns an earlier run that has the selected topics without the holes of the chosen one, or with a consistent cut.
@@ -151,9 +149,7 @@ impl<'a> Chosen<'a> {
             return Ok(None);
         }
         let Some(run) = self.flawless_run(&own, has_transactions)? else { return Ok(None) };
-        let Ok(earlier) = or_unreadable(runs.store.read::<Topics>(&run.contents.topics))? else {
-            return Ok(None);
-        };
+        let Some(earlier) = self.topics_of(&run)? else { return Ok(None) };
         let filled = holes.iter().filter_map(|(name, hole)| {
             let log = earlier.current.get(&name.topic)?.logs.get(&name.partition)?;
             log.losses.iter().all(|loss| loss.offsets != *hole).then(|| count_in(log, hole))
@@ -167,6 +163,11 @@ impl<'a> Chosen<'a> {
             gain,
             lack: self.lack_of(run.number, &earlier),
         }))
+    }
+
+    /// `None` if they are corrupt or cold.
+    fn topics_of(&self, run: &Run) -> Result<Option<Topics>, LogError> {
+        Ok(or_unreadable(self.run.runs.store.read(&run.contents.topics))?.ok())
     }
 
     /// Returns the offsets of the selected topics that the source couldn't give, or whose segments are lost.

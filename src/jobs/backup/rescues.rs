@@ -85,7 +85,7 @@ fn by_end(
         for loss in losses {
             let kept = readable
                 .as_ref()
-                .filter(|(_, own)| own.current.contains_key(&loss.topic))
+                .filter(|(_, own)| own.as_ref().is_none_or(|own| own.current.contains_key(&loss.topic)))
                 .map(|(end, _)| *end);
             let removed = topics
                 .last_state(&loss)
@@ -103,21 +103,17 @@ fn by_end(
     Ok(rescues)
 }
 
-/// Returns the last kept run up to `last` that can be read, with its topics.
-pub(super) fn last_readable_run(runs: &Runs, last: RunNumber) -> Result<Option<(Stamp, Topics)>, LogError> {
+/// Returns the last kept run up to `last` that is not corrupt. Its topics are `None` if they are in cold storage.
+fn last_readable_run(runs: &Runs, last: RunNumber) -> Result<Option<(Stamp, Option<Topics>)>, LogError> {
     for number in runs.kept.up_to(last).rev() {
-        let read = runs.get(number).and_then(|run| Ok((run.stamp(), runs.store.read(&run.contents.topics)?)));
-        match or_cold(or_damage(read))? {
-            Ok(Ok(found)) => return Ok(Some(found)),
-            Ok(Err(damage)) => tracing::warn!(
+        let read = runs
+            .get(number)
+            .and_then(|run| Ok((run.stamp(), or_cold(runs.store.read(&run.contents.topics))?.ok())));
+        match or_damage(read)? {
+            Ok(found) => return Ok(Some(found)),
+            Err(damage) => tracing::warn!(
                 "the source has lost records of run {number}, but that run can't be read: {damage}"
             ),
-            Err(cold) => {
-                tracing::warn!(
-                    "the source has lost records of run {number}. Their rescue needs its documents: {cold}"
-                );
-                break;
-            }
         }
     }
     Ok(None)
