@@ -6,8 +6,8 @@
 The programs use mounts and commands that share one cache: near, at 40 ms, and on the broker's data directory. team/judge.py has the laws. Each breach is
 printed at once, and a summary follows. The writers have mounts of their own, and team/writers.py judges them at the end. The exit code is 1 after a breach, and 2 if the run itself has failed.
 
-DIR must be new, and keeps the logs of the mounts and the broker, and the output of each program with a breach. By default, a temporary directory is used
-and deleted. Environment variables:
+DIR must be new, and keeps the logs of the mounts and the broker, and the output of each program with a breach. By default, a temporary directory is used,
+and deleted after a run that has passed. Environment variables:
 
   TOPICFS                  the program (default `topicfs` in PATH). It is copied first, so you may rebuild it during the run
   TOPICFS_SHARING_SECONDS  the length of the run (default 3600)
@@ -181,8 +181,12 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     match sys.argv[1:]:
         case []:
-            with tempfile.TemporaryDirectory() as scratch:
-                return run(Path(scratch).resolve())
+            scratch = Path(tempfile.mkdtemp()).resolve()
+            status = run(scratch)
+            # A breach may not come again, and only these files can explain it.
+            if status == 0:
+                shutil.rmtree(scratch)
+            return status
         case [name] if not name.startswith("-"):
             Path(name).mkdir(parents=True)
             return run(Path(name).resolve())

@@ -265,6 +265,7 @@ class Case:
             if row not in states:
                 expected = " or ".join(describe(state) if state else "no value" for state in states[::-1][:3])
                 detail = f"{key}: expected {expected}; got {describe(row) if row else 'no value'}"
+                detail += "".join(f"; the key's last record is {describe(last)}" for last in self.log.by_key.get(key, [])[-1:])
                 yield self._old("an old value", detail) if row else Finding(4, "lacks a live key" + " in an outage" * self.had_outage, detail)
                 return
 
