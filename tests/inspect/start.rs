@@ -136,6 +136,18 @@ fn a_stuck_consumer_gets_past_a_repaired_segment() {
     assert!(lines[0].parse::<u32>().unwrap() <= 100 && lines[1] == valid.join(" "), "{lines:?}");
 }
 
+/// Whether a killed broker has kept its recovery point depends on the moment.
+#[test]
+fn a_corrupt_last_batch_gets_a_repair_after_any_shutdown() {
+    for shutdown in [":", "crash", "rm ?/.kafka_cleanshutdown"] {
+        let script = format!(
+            "overwrite $B/$S1.log 100; overwrite $B/$S2.log $(($(stat -c %s $B/$S2.log) - 9)); {shutdown}
+            follow; grep -c 'recover --repair' commands; topicfs cat b orders/1 | wc -l; topicfs cat b orders/1/offsets/latest"
+        );
+        assert_eq!(run(NEWEST, &script, ""), ["1", "280", "300"], "{shutdown}");
+    }
+}
+
 /// `pairs.py` states the law. With a broker, a case takes ten seconds.
 #[test]
 #[ignore = "needs a JVM"]

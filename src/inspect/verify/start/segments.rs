@@ -166,7 +166,13 @@ fn recovery(
         }
         // A crash tears only batches that were not flushed yet.
         if cut.offset.zip(point).is_some_and(|(offset, point)| offset < point) && has_index {
-            return lost_end(names::RECOVERY_POINTS, log, prediction);
+            if cut.kind != Kind::Damaged {
+                return lost_end(names::RECOVERY_POINTS, log, prediction);
+            }
+            // The bytes are there, so no segment is missing. A repair also keeps the log's end.
+            let cause = "log recovery truncates corrupt batches that were flushed, so new records may get their offsets";
+            let effect = Effect::Loss(vec![(log.name.clone(), Some(cut.len))]);
+            return advise_repair(log, quorum, prediction.add(&path, effect, cause));
         }
     }
 }
