@@ -8,7 +8,8 @@ use crate::log::backup::survey::listed_as_cold;
 use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 
-/// The listing of so many files takes a few requests. That of a year takes thousands, so it needs a sign of cold files.
+/// A backup with up to this many files is always listed. A larger one may take thousands of requests, so it is listed only if a
+/// cold file has been seen.
 const SMALL_LISTING_FILES: usize = 3000;
 /// By default, the lifecycle rules of AWS leave smaller objects alone.
 const LEAST_MOVED_BYTES: u64 = 128 << 10;

@@ -100,7 +100,7 @@ pub(crate) enum LossKind {
     Deletion,
     /// Another topic has taken the name. Earlier releases can't parse this kind and the next, so both are derived from the former topics.
     Recreation,
-    /// The topic was deleted or hidden. That is usually intended, so users see it apart from the losses.
+    /// The topic was deleted or hidden. Deleting a topic is usually intended, so JSON has it in `gone_topics`, not in `source_losses`.
     Gone,
 }
 
