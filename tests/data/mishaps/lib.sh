@@ -52,5 +52,6 @@ outcome() {
             dropped+=" orders-$number"
     done
     if ! is_alive || ! listed > /dev/null; then echo refuses; elif [ "$dropped" ]; then echo "drops$dropped"; else echo starts; fi
-    { kill -9 -- -$pid; wait $pid; } 2> /dev/null || true
+    # $pid is `timeout`, which waits for the broker. If it were killed too, the dying broker would still have its locks.
+    { xargs kill -9 < /proc/$pid/task/$pid/children; wait $pid; } 2> /dev/null || true
 }

@@ -26,6 +26,8 @@ pub(crate) struct Config {
     /// `None` with ZooKeeper.
     pub(super) metadata_directory: Option<PathBuf>,
     properties: Properties,
+    /// Whether a broker ran before the segments were read. If it stops meanwhile, their findings are still those of a running one.
+    was_running: bool,
 }
 
 pub(super) struct Node<'a> {
@@ -92,6 +94,7 @@ impl Config {
         if config.data_directories.iter().any(|path| is_provided(&path.to_string_lossy())) {
             return None;
         }
+        config.was_running = config.directories().into_iter().any(files::is_locked);
         (is_complete && config.directories().into_iter().any(files::exists)).then_some(config)
     }
 
@@ -132,7 +135,7 @@ impl Config {
 impl<'a> Node<'a> {
     pub(super) fn list(config: &'a Config) -> Self {
         let disks: Vec<_> = config.directories().into_iter().map(Disk::list).collect();
-        let is_running = disks.iter().any(|disk| files::is_locked(&disk.path));
+        let is_running = config.was_running || disks.iter().any(|disk| files::is_locked(&disk.path));
         Self { config, disks, is_running }
     }
 
