@@ -74,7 +74,13 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
         eprintln!("topicfs: {warning}");
     }
     config.options.check_schemas()?;
-    let summary = own::destination(&source, &config, own::lock_and_recover)?.close_after(|destination| {
+    let destination = match own::destination(&source, &config, own::lock_and_recover) {
+        Err(_) if args.create && super::copy::is_new_directory(&source) && !source.is_empty() => {
+            bail!("{source}: no such data directory; --create makes only the topic, so run `mkdir` first")
+        }
+        destination => destination?,
+    };
+    let summary = destination.close_after(|destination| {
         create_if_missing(destination, &target, args)?;
         let configs = destination.configs(target.topic);
         let options = LineOptions {
@@ -319,7 +325,7 @@ fn open(
 
 /// Appends one record without a value. The writer has its key.
 fn append_tombstone(writer: &mut LineWriter) -> anyhow::Result<String> {
-    let refused = writer.write(b"{}\n", now()).refused;
+    let refused = writer.write(b"{\"value\":null}\n", now()).refused;
     warn(writer);
     match refused {
         Some(WriteError::Line { error, .. }) => bail!("{error}. Nothing was appended"),
@@ -351,11 +357,12 @@ fn append_all(writer: &mut LineWriter, inputs: &[Input], piece_len: usize) -> an
     writer.sink().flush()?;
     let (records, seconds) = (writer.records(), begun.elapsed().as_secs_f64());
     let end = writer.sink().end().map_or_else(String::new, |end| format!(", the next offset is {end}"));
+    let megabytes = bytes as f64 / 1e6 / seconds.max(1e-9);
+    let rate = if megabytes < 1.0 { String::new() } else { format!(" ({megabytes:.0} MB/s)") };
     Ok(format!(
-        "appended {}, {} in {seconds:.1} s ({:.0} MB/s){end}",
+        "appended {}, {} in {seconds:.1} s{rate}{end}",
         counted(records, "record"),
-        counted(bytes, "byte"),
-        bytes as f64 / 1e6 / seconds.max(1e-9),
+        counted(bytes, "byte")
     ))
 }
 

@@ -15,11 +15,13 @@ use super::report::{ReportArgs, print_json};
 use super::status::FOUND_WRONG;
 use super::{named, own, paths};
 use crate::config::Config;
+use crate::format::names::is_valid_topic;
 use crate::jobs::copy;
 use crate::jobs::copy::request::Request;
 use crate::jobs::copy::source::Source;
 use crate::jobs::copy::state::{Place, State};
 use crate::jobs::destination::check_topic;
+use crate::live::names_cluster;
 use crate::log::pattern::has_wildcards;
 use crate::log::source::data_directories;
 
@@ -49,7 +51,15 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     };
     let destination = match own::destination(&spec, &config, own::lock_for_mount) {
         Err(error) if is_new_directory(&spec) => {
-            anyhow::bail!("{}; --create makes a new data directory", with_causes(&error))
+            let may_be_topic =
+                args.new_topic.is_none() && is_valid_topic(&spec) && names_cluster(&source_spec);
+            let advice = may_be_topic
+                .then(|| format!("; for a topic in the same cluster, write `{} {spec}`", args.source));
+            anyhow::bail!(
+                "{}; --create makes a new data directory{}",
+                with_causes(&error),
+                advice.unwrap_or_default()
+            )
         }
         destination => destination?,
     };
@@ -90,7 +100,7 @@ fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<S
 }
 
 /// Whether nothing has this name, and it doesn't look like a mistyped address or client's file.
-fn is_new_directory(spec: &str) -> bool {
+pub(super) fn is_new_directory(spec: &str) -> bool {
     let is_file = [".properties", ".conf", ".config", ".yaml", ".yml"].iter().any(|end| spec.ends_with(end));
     !is_file && !spec.contains([',', ':']) && Path::new(spec).symlink_metadata().is_err()
 }

@@ -5,12 +5,13 @@ use num_bigint::BigInt;
 use crate::format::record::Header;
 
 /// The headers that name the topic from which a dead letter came.
-const ORIGINS: [&[u8]; 5] = [
+const ORIGINS: [&[u8]; 6] = [
     b"kafka_dlt-original-topic",
     b"kafka_original-topic",
     b"x-original-topic",
     b"__connect.errors.topic",
     b"__streams.errors.topic",
+    b"__dlq.errors.topic",
 ];
 
 /// The ways in which Spring writes a number into a header. All are big-endian.

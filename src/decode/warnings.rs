@@ -39,6 +39,8 @@ pub(crate) enum Concern {
     Missing,
     /// An export may have changed the bytes of a header.
     BinaryHeader,
+    /// The first line may be the header of a table.
+    HeaderRow,
 }
 
 #[derive(Debug, Clone, Default)]

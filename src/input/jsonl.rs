@@ -22,7 +22,7 @@ use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::decode::headers::NumberType;
-use crate::decode::{Compared, Described, Encoder, Line, Notation, Part, Provenance};
+use crate::decode::{Compared, Concern, Described, Encoder, Line, Notation, Part, Provenance};
 use crate::input::error::{LineError, NAMES, RecordPart, quote};
 use crate::input::record::{LineHeader, LineRecord, Parsed, time_with_offset, warn_of_replaced};
 use crate::units::Timestamp;
@@ -75,6 +75,13 @@ pub(super) fn parse_with<'a>(line: &'a [u8], encoder: &Encoder) -> Result<Parsed
         topic: topic.map(|raw| Cow::Borrowed(raw.get().trim_matches('"').as_bytes())),
         partition: partition.and_then(|raw| raw.get().trim_matches('"').parse().ok()),
     };
+    if value.is_none() && value_json.is_none() {
+        encoder.warnings.add(Part::Value, Concern::Missing, || {
+            "a line has no field `value`, so it becomes a tombstone, which deletes its key from a compacted topic; \
+             if you mean that, write \"value\":null"
+                .to_owned()
+        });
+    }
     if !headers.is_some_and(are_pairs) {
         warn_of_replaced(
             &record,

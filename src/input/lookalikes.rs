@@ -41,6 +41,15 @@ pub(super) fn of_escaped_row(line: &[u8]) -> Option<LineWarning> {
         .then_some(LineWarning::EscapesInJson)
 }
 
+/// Whether a key and a value are only the names of their columns.
+pub(super) fn is_header_row(key: &[u8], value: &[u8]) -> bool {
+    let is_name = |cell: &[u8], name: &str| {
+        let cell = String::from_utf8_lossy(bare(cell));
+        cell.trim_matches([' ', '"']).eq_ignore_ascii_case(name)
+    };
+    is_name(key, "key") && is_name(value, "value") || is_name(key, "value") && is_name(value, "key")
+}
+
 /// Whether a line of `-K` begins with JSON that is longer than its key.
 pub(super) fn cuts_json(line: &[u8], key: &[u8]) -> bool {
     if !is_container(key) && !key.starts_with(b"\"") {

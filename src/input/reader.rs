@@ -220,6 +220,16 @@ impl LineReader {
         if let Some(warning) = lookalike {
             self.warn(warning);
         }
+        if !self.has_record
+            && matches!(self.format, LineFormat::Tsv | LineFormat::Keyed)
+            && lookalikes::is_header_row(record.key.as_deref().unwrap_or_default(), value)
+        {
+            self.types.encoder.warnings.add(Part::Key, Concern::HeaderRow, || {
+                "the first line looks like a header row, but it becomes a record; `tail -n +2` removes it, and --input csv \
+                 reads columns by their names"
+                    .to_owned()
+            });
+        }
         self.has_record = true;
         if let Some(time) = record.timestamp {
             if input::looks_like_seconds(time) {

@@ -119,30 +119,35 @@ fn an_object_is_encoded_with_the_schema_of_its_topic() {
 #[test]
 fn an_ambiguous_field_is_refused_and_the_advice_works() {
     for (line, advice, corrected, record) in [
-        (r#"{"key":42}"#, "`key_json`", r#"{"key_json":42}"#, "42=-"),
+        (r#"{"key":42}"#, "`key_json`", r#"{"key_json":42,"value":null}"#, "42=-"),
         (r#"{"value":{"hex":1}}"#, "`value_json`", r#"{"value_json":{"hex":1}}"#, r#"-={"hex":1}"#),
         (r#"{"value":[],"value_json":1}"#, "remove one", r#"{"value":[]}"#, "-=[]"),
         (
             r#"{"headers":{"n":3}}"#,
             r#"{"int":3}"#,
-            r#"{"headers":{"n":{"int":3},"m":"3"}}"#,
+            r#"{"headers":{"n":{"int":3},"m":"3"},"value":null}"#,
             "-=- n:\0\0\0\x03 m:3",
         ),
-        (r#"{"headers":{"key":"a","value":"b"}}"#, "[[name, value]", r#"{"headers":[["a","b"]]}"#, "-=- a:b"),
+        (
+            r#"{"headers":{"key":"a","value":"b"}}"#,
+            "[[name, value]",
+            r#"{"headers":[["a","b"]],"value":null}"#,
+            "-=- a:b",
+        ),
         (
             r#"{"headers":[{"name":"a","value":"b"}]}"#,
             r#"{"key":name"#,
-            r#"{"headers":[{"key":"a","value":"b"}]}"#,
+            r#"{"headers":[{"key":"a","value":"b"}],"value":null}"#,
             "-=- a:b",
         ),
-        (r#"{"headers":[{"key":"a"}]}"#, "header 1", r#"{"headers":null}"#, "-=-"),
+        (r#"{"headers":[{"key":"a"}]}"#, "header 1", r#"{"headers":null,"value":null}"#, "-=-"),
         (
             r#"{"timestamp":"2100-01-01T10:00:00"}"#,
             "UTC offset",
-            r#"{"timestamp":"2100-01-01T10:00:00Z"}"#,
+            r#"{"timestamp":"2100-01-01T10:00:00Z","value":null}"#,
             "-=-",
         ),
-        (r#"{"timestamp":"21000101"}"#, "milliseconds", r#"{"timestamp":4102444800000}"#, "-=-"),
+        (r#"{"timestamp":"21000101"}"#, "milliseconds", r#"{"timestamp":4102444800000,"value":null}"#, "-=-"),
     ] {
         let home = with_input(line);
         says(&home, 2, &format!("{JSONL} input"), advice);
@@ -166,8 +171,13 @@ fn doubtful_input_keeps_its_bytes_and_gets_one_warning() {
             "U+FFFD",
             "-=\x01\u{fffd}",
         ),
-        ("--input jsonl", "{\"key\":\"\u{fffd}\"}", "U+FFFD", "\u{fffd}=-"),
-        ("--input jsonl", r#"{"headers":[{"key":"h","value":"\ufffd"}]}"#, "U+FFFD", "-=- h:\u{fffd}"),
+        ("--input jsonl", "{\"key\":\"\u{fffd}\",\"value\":null}", "U+FFFD", "\u{fffd}=-"),
+        (
+            "--input jsonl",
+            r#"{"headers":[{"key":"h","value":"\ufffd"}],"value":null}"#,
+            "U+FFFD",
+            "-=- h:\u{fffd}",
+        ),
         ("-K :", r#"{"id":1}:{"name":"tea"}"#, r"-K '\t'", r#"{"id"=1}:{"name":"tea"}"#),
         ("-K ,", "[1,2],v", r"-K '\t'", "[1=2],v"),
         (
@@ -200,7 +210,11 @@ fn the_advice_of_a_warning_works_and_clear_input_gets_none() {
     let kafkactl = |fields: &str| format!(r#"{{"Partition":0,"Offset":0,{fields}}}"#);
     let strict = "topicfs append --strict data t";
     for (input, command, records) in [
-        (r#"{"timestamp":-1}"#.to_owned(), format!("{JSONL} --strict --timestamp now input"), &["-=-"][..]),
+        (
+            r#"{"timestamp":-1,"value":null}"#.to_owned(),
+            format!("{JSONL} --strict --timestamp now input"),
+            &["-=-"][..],
+        ),
         ("{\"id\":1}\t{}".to_owned(), format!(r"{strict} -K '\t' input"), &[r#"{"id":1}={}"#]),
         (
             "[1]:a\n{id}:b\n\"k\":c".to_owned(),

@@ -178,3 +178,27 @@ fn the_file_of_a_record_can_be_appended_also_through_a_mount() {
         expected
     );
 }
+
+#[test]
+fn a_line_that_deletes_or_invents_a_record_gets_a_warning_and_strict_refuses_it() {
+    let letter = r#"{"topic":"dlq","key":null,"value":null,"headers":[["__dlq.errors.topic","t"]]}"#;
+    for (flags, input, warning, record) in [
+        ("--input jsonl", r#"{"key":"ann"}"#, "no field `value`", r#"["ann",null]"#),
+        ("--input jsonl", "{}", "no field `value`", "[null,null]"),
+        ("--input jsonl", letter, "only headers", r#"[null,null,["__dlq.errors.topic","t"]]"#),
+        ("--input tsv", "key\tvalue", "header row", r#"["key","value"]"#),
+        ("--input tsv", "\u{feff}Key\t\"Value\"\r", "header row", r#"["Key","\"Value\""]"#),
+        ("-K ,", "KEY,VALUE", "header row", r#"["KEY","VALUE"]"#),
+    ] {
+        assert_eq!(stored(&format!("t {flags}"), format!("{input}\n"), 0, warning).0, record);
+        assert_eq!(stored(&format!("t --strict {flags}"), format!("{input}\n"), 2, warning).0, "");
+    }
+    for (flags, input, count) in [
+        ("--input jsonl", r#"{"key":"ann","value":null}"#, 1),
+        ("--input jsonl", r#"{"key":"ann","value_json":1}"#, 1),
+        ("--input tsv", "a\tb\nkey\tvalue", 2),
+        ("--tombstone --key ann", "", 1),
+    ] {
+        stored(&format!("t --strict {flags}"), format!("{input}\n"), 0, &format!("appended {count} "));
+    }
+}

@@ -73,7 +73,8 @@ fn a_payload_is_found_in_any_partition_and_in_a_mount() {
         data.partition(&format!("t-{partition}"), [record(&envelope(&json!({"id": partition}), 0), "row")]);
     }
     for id in 0..4 {
-        let count = format!(r#"cat -o key_partitioner=murmur2 --count --key '{{ "id": {id} }}' data t"#);
+        let count =
+            format!(r#"cat -o key_partitioner=murmur2,partitions=4 --count --key '{{ "id": {id} }}' data t"#);
         assert_eq!(data.output(&count), "1\n");
     }
     assert_eq!(data.output(r#"cat -o key=hex --count --key '{"id":1}' data t"#), "0\n");
@@ -88,7 +89,7 @@ fn a_payload_that_is_appended_as_a_key_gets_a_warning_whose_advice_deletes_the_k
     data.partition("t-0", [record(&whole, "row")]);
     for (arguments, lines) in [
         (r#"--tombstone --key '{"id":5}'"#, String::new()),
-        ("--input jsonl", r#"{"key":{"id":5}}"#.to_owned()),
+        ("--input jsonl", r#"{"key":{"id":5},"value":null}"#.to_owned()),
         ("-K '|'", format!("{whole}|first\n{{\"id\":5}}|second\n")),
     ] {
         let (code, said) = data.append(&format!("--strict {arguments} data t"), lines);

@@ -66,14 +66,19 @@ fn each_kind_of_input_obeys_the_options() {
 fn input_without_its_type_is_stored_with_one_warning() {
     for (arguments, line, expected, warning) in [
         ("-o key=long --key x data t", "a", "78=61", "a key is stored as it is, not as long"),
-        ("-o key=long data t/0.jsonl", r#"{"key":"42"}"#, "3432=-", "put a typed value into key_json"),
+        (
+            "-o key=long data t/0.jsonl",
+            r#"{"key":"42","value":null}"#,
+            "3432=-",
+            "put a typed value into key_json",
+        ),
         ("-o value=hex data t/0.tsv", "k\tx", "6b=78", "`x` is not hex"),
         ("-o value=protobuf-raw data t", "{}", "-=7b7d", "can't be encoded"),
         ("-o value_schema=1 data t", "x", "-=78", "not as value_schema=1: it is not JSON"),
         ("-o value_schema=1 data t", "{}", "-=7b7d", ".id: it is missing"),
         (
             "-o key=json data t/0.jsonl",
-            r#"{"key_json":1}"#,
+            r#"{"key_json":1,"value":null}"#,
             "31=-",
             "a key may change and go to another partition",
         ),
@@ -224,12 +229,12 @@ fn a_replay_warns_of_dead_letters_that_it_should_leave_out() {
             "the header kafka_dlt-original-topic is `payments`",
         ),
         (r#""value":"a","headers":[["__connect.errors.topic","payments"]]"#, "is `payments`"),
-        (r#""key":"k","headers":[["__connect.errors.topic","t"]]"#, "has only headers"),
+        (r#""key":"k","value":null,"headers":[["__connect.errors.topic","t"]]"#, "has only headers"),
         (
             r#""value":"a","headers":[["kafka_dlt-original-topic","t"],["kafka_dlt-original-topic","t-retry"]]"#,
             "",
         ),
-        (r#""topic":"t","headers":[["kafka_dlt-original-topic","payments"]]"#, ""),
+        (r#""topic":"t","value":null,"headers":[["kafka_dlt-original-topic","payments"]]"#, ""),
     ] {
         let (_, said) = appended(&with_records([]), "data t/0.jsonl", &format!("{{{line}}}"));
         assert!(said.contains(warning) && said.is_empty() == warning.is_empty(), "{line}: {said}");
