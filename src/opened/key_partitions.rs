@@ -45,9 +45,17 @@ fn partitions_of_key(
 ) -> Option<Vec<PartitionId>> {
     let first = views.first()?;
     let topic = &first.partition.name.topic;
-    let chosen =
-        PartitionId::try_from(opened.of_topic(topic).options.partitions).ok().filter(|count| *count > 0);
-    let count = chosen.unwrap_or_else(|| topic_gaps::partition_count(opened, &opened.source.tree(), topic));
+    let warn = |text: &str| {
+        if opened.views.remarks.add(Path::new(topic), text) {
+            tracing::warn!("{topic}: {text}");
+        }
+    };
+    let Some(count) = known_count(opened, topic) else {
+        warn(
+            "key_partitioner needs the topic's number of partitions, which -o partitions=N sets. All partitions are searched",
+        );
+        return None;
+    };
     let stored = first.renderer.stored_keys(name);
     let keys = stored.iter().map(Vec::as_slice).chain([name]);
     let numbers: Vec<_> = keys.map(|key| hash.partition(key, count)).collect::<Option<_>>()?;
@@ -66,10 +74,27 @@ fn partitions_of_key(
             hash.name()
         ),
     };
-    if opened.views.remarks.add(Path::new(topic), &text) {
-        tracing::warn!("{topic}: {text}");
-    }
+    warn(&text);
     (!is_decoded).then_some(numbers)
+}
+
+/// A disk or one broker of a cluster may hold only some partitions, so the highest one proves nothing.
+fn known_count(opened: Opened<'_>, topic: &str) -> Option<PartitionId> {
+    let tree = opened.source.tree();
+    let chosen =
+        PartitionId::try_from(opened.of_topic(topic).options.partitions).ok().filter(|count| *count > 0);
+    // A copy or a backup without the topic's configuration may come from such a disk.
+    let noted = || {
+        let first = tree.numbered(topic).next()?;
+        first.noted(|note| note.description.configs.as_ref().map(|_| note.description.partitions))
+    };
+    chosen.or_else(|| match opened.source.services().brokers {
+        Some(cluster) => cluster.last_metadata().topic(topic)?.partitions.len().try_into().ok(),
+        // The metadata on a disk may be older than its newest partition.
+        None => topic_gaps::partition_count_in_metadata(opened, &tree, topic)
+            .or_else(noted)
+            .filter(|stated| *stated == topic_gaps::partition_count(opened, &tree, topic)),
+    })
 }
 
 /// Whether a key in the first batch of these partitions may name a schema, or have `name` as its payload.

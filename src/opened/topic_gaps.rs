@@ -157,6 +157,19 @@ pub(crate) fn partition_count(opened: Opened<'_>, tree: &Tree, topic: &str) -> P
         .numbered(topic)
         .last()
         .map(|last| last.last_checkpointed_sibling().unwrap_or(last.name.partition));
+    let noted = || tree.numbered(topic).next()?.noted(|note| Some(note.description.partitions));
+    partition_count_in_metadata(opened, tree, topic)
+        .or_else(noted)
+        .max(last.map(|last| last.saturating_add(1)))
+        .unwrap_or(0)
+}
+
+/// Returns the number of partitions that the metadata on a disk gives a topic.
+pub(crate) fn partition_count_in_metadata(
+    opened: Opened<'_>,
+    tree: &Tree,
+    topic: &str,
+) -> Option<PartitionId> {
     let own_directory = opened.source.data_directory_of_all(topic);
     // A topic on a local disk must stay readable while another data directory hangs.
     let is_local = own_directory.is_some_and(|path| tree.remote_device(&path).is_none());
@@ -165,9 +178,7 @@ pub(crate) fn partition_count(opened: Opened<'_>, tree: &Tree, topic: &str) -> P
         true => Some(opened.cluster.now()),
         false => None,
     };
-    let noted = || tree.numbered(topic).next()?.noted(|note| Some(note.description.partitions));
-    let stated = configs.and_then(|configs| configs.partitions(topic)).or_else(noted);
-    stated.max(last.map(|last| last.saturating_add(1))).unwrap_or(0)
+    configs?.partitions(topic)
 }
 
 /// Names the partitions of a topic that the source doesn't hold.

@@ -87,8 +87,8 @@ fn a_narrowed_search_finds_each_key_that_its_partitioner_has_placed() {
         let directory = made_by(&script);
         for (key, search) in keys.into_iter().zip(SEARCHES) {
             let search = search.replace("KEY", &key.to_string()).replace("$k", "d");
-            let (code, output, said) =
-                bash(directory.path(), &format!("topicfs {search} -o key_partitioner={name}"));
+            let options = format!("key_partitioner={name},partitions={partitions}");
+            let (code, output, said) = bash(directory.path(), &format!("topicfs {search} -o {options}"));
             assert_eq!((code, output), (0, format!("{key}\n")), "{script}; {search}: {said}");
             assert!(said.contains(&format!("chooses among {partitions} ")), "{said}");
         }
@@ -108,6 +108,26 @@ fn a_directory_with_some_partitions_is_told_how_many_the_topic_has() {
 }
 
 #[test]
+fn a_disk_with_the_first_partitions_of_a_topic_gives_all_its_keys() {
+    let directory = made_by(
+        "mkdir d; seq 20 | sed 's/.*/k&:&/' | topicfs append --create --partitions 7 -K : d t
+        rm -r d/t-[4-6] d/*checkpoint; topicfs copy --create d t copied; topicfs backup d saved",
+    );
+    let keys = bash(directory.path(), "topicfs cat --format '%s\\n' d t").1;
+    assert!(keys.lines().count() > 5);
+    let cases = ["d", "copied", "saved"]
+        .into_iter()
+        .flat_map(|source| keys.lines().map(move |value| (source, value)));
+    for ((source, value), search) in cases.zip(SEARCHES.iter().cycle()) {
+        let search = search.replace("KEY", &format!("k{value}")).replace("$k", source);
+        let (code, output, said) =
+            bash(directory.path(), &format!("topicfs {search} -o key_partitioner=murmur2"));
+        assert_eq!((code, output), (0, format!("{value}\n")), "{search}: {said}");
+        assert!(said.contains("-o partitions=N"), "{said}");
+    }
+}
+
+#[test]
 fn decoded_keys_are_searched_in_all_partitions() {
     let directory = made_by(
         r#"mkdir d s; echo '"string"' > s/key.avsc
@@ -115,8 +135,9 @@ fn decoded_keys_are_searched_in_all_partitions() {
     );
     for search in SEARCHES {
         let search = search.replace("KEY", "a").replace("$k", "d");
-        let script =
-            format!("topicfs {search} -o key_partitioner=murmur2,schemas=$PWD/s,key_schema=key.avsc");
+        let script = format!(
+            "topicfs {search} -o key_partitioner=murmur2,partitions=3,schemas=$PWD/s,key_schema=key.avsc"
+        );
         let (code, output, said) = bash(directory.path(), &script);
         assert_eq!((code, partitions_in(&output)), (0, vec![0, 1, 2]), "{search}: {said}");
         assert!(said.contains("All partitions are searched"), "{said}");
