@@ -133,6 +133,7 @@ pub fn main() -> ExitCode {
     sys::return_large_buffers();
     sys::on_closed_pipe(ClosedPipe::Ends);
     sys::fail_at_file_size_limit();
+    sys::obey_signals_as_first_process();
     let words: Vec<OsString> = std::env::args_os().collect();
     if let Some(typed) = completion::typed_words(&words) {
         return completion::run(typed);

@@ -118,7 +118,7 @@ fn line(standing: &Standing, age: Duration) -> String {
 
 fn amount(standing: &Standing) -> String {
     let bytes = HumanBytes(standing.bytes());
-    match (standing.all_bytes().map(HumanBytes), standing.total) {
+    match (standing.all_bytes().map(|all| HumanBytes(all.max(bytes.0))), standing.total) {
         (Some(all), Total::Bytes(_)) => format!("{bytes} of {all}"),
         (Some(all), _) => format!("{bytes} of about {all}"),
         (None, _) => bytes.to_string(),

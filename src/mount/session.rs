@@ -327,6 +327,9 @@ fn explain(cause: &io::Error) -> String {
     let text = one_line(&cause.to_string());
     let hint = if text.contains("Operation not permitted") || text.contains("EPERM") {
         "; a container needs `--cap-add SYS_ADMIN --device /dev/fuse`"
+    } else if text.to_lowercase().contains("permission denied") {
+        "; AppArmor may forbid this mount. Docker then needs `--security-opt apparmor=unconfined`, and Ubuntu lets users mount only \
+         below their home, /mnt, /media, /tmp and /run/user"
     } else if text.contains("too many FUSE filesystems") {
         "; raise `mount_max` in /etc/fuse.conf"
     } else {

@@ -168,6 +168,22 @@ pub(crate) fn ending_signals() -> Vec<i32> {
     usual.into_iter().chain(timers).chain(libc::SIGRTMIN()..=libc::SIGRTMAX()).collect()
 }
 
+/// Lets signals end the first process of a container. Linux drops the signals for which that process has no handler.
+/// A command that blocks them still gets them from [`SignalSet::wait`].
+pub(crate) fn obey_signals_as_first_process() {
+    extern "C" fn end(signal: libc::c_int) {
+        // SAFETY: _exit is async-signal-safe.
+        unsafe { libc::_exit(128 + signal) }
+    }
+    if std::process::id() != 1 {
+        return;
+    }
+    for signal in ending_signals().into_iter().filter(|signal| !is_ignored(*signal)) {
+        // SAFETY: the handler has the type that signal expects, and touches no memory.
+        unsafe { libc::signal(signal, end as extern "C" fn(libc::c_int) as libc::sighandler_t) };
+    }
+}
+
 /// Allows as many open files as the system does. Each partition that is appended to keeps three open, and its key index a few.
 pub(crate) fn raise_open_files_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -180,7 +196,7 @@ pub(crate) fn end_by(signal: i32) -> ! {
     if let Ok(SignalSet(set)) = SignalSet::block(&[signal]) {
         // SAFETY: `set` is initialised; a null old set is allowed.
         unsafe { libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const set, std::ptr::null_mut()) };
-        // SAFETY: raise takes a number, and no handler is installed for these signals.
+        // SAFETY: raise takes a number, and the only handler of these signals ends the process.
         unsafe { libc::raise(signal) };
     }
     std::process::exit(128 + signal)

@@ -155,14 +155,20 @@ impl Standing {
     /// Returns the share that is done. `None` if nothing is done yet, or if the total is unknown or has proved too low.
     pub(crate) fn share(&self) -> Option<f64> {
         let total = self.total.amount();
-        (1..=total).contains(&self.done).then(|| self.done as f64 / total as f64)
+        let passed = (1..=total).contains(&self.done).then(|| self.done as f64 / total as f64)?;
+        let Total::ScannedOffsets(_) = self.total else { return Some(passed) };
+        // On a slow link, most bytes belong to a fetch that has not arrived whole.
+        let arrived = passed * self.bytes() as f64 / self.batch_bytes.max(1) as f64;
+        Some(if arrived <= 1.0 { arrived.max(passed) } else { passed })
     }
 
     /// Returns the bytes that the step has read.
     pub(crate) fn bytes(&self) -> u64 {
         match self.total {
             Total::Bytes(_) if self.done > 0 => self.done,
-            _ if self.batch_bytes > 0 && self.total.amount() > 0 => self.batch_bytes,
+            _ if self.batch_bytes > 0 && self.total.amount() > 0 => {
+                self.batch_bytes.max(self.input_bytes[Input::Network as usize])
+            }
             _ => self.input_bytes.into_iter().fold(self.batch_bytes, u64::max),
         }
     }

@@ -7,6 +7,7 @@ mod completion;
 pub mod cookbook;
 mod demo;
 mod everyday;
+mod first_process;
 mod first_release;
 mod lost_output;
 mod packages;

@@ -129,3 +129,21 @@ fn advice_stays_out_of_an_export_that_gets_the_messages_too() {
     wait_until("the records of five seconds are printed", || printed() >= expected.len() as u64);
     assert!(together.output().starts_with(&expected));
 }
+
+/// Most fetches of this search take over a second, and the display is renewed five times a second.
+#[test]
+#[ignore = "waits for progress"]
+fn the_bytes_of_the_progress_grow_within_a_fetch() {
+    if !has("script") {
+        return;
+    }
+    let cluster = SimulatedCluster::computed(6, 1000);
+    let output =
+        Running::on_terminal(&format!("topicfs cat -o max_rate=1M {} t > out", cluster.spec())).finish();
+    let mut sizes = Vec::from_iter(
+        output.split('\r').filter(|line| line.contains("iB/s")).map(|line| size_after(": ", line) as u64),
+    );
+    let shown = sizes.len();
+    sizes.dedup();
+    assert!(shown > 5 && sizes.len() > shown * 2 / 3, "{output}");
+}

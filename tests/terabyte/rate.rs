@@ -96,3 +96,17 @@ fn a_job_says_that_it_ignores_the_rate_of_background_work() {
     let (code, _, said) = bash(directory.path(), "topicfs verify d -o max_read_rate=1M,max_rate=1M");
     assert!(code == 0 && !said.contains("max_rate"), "{said}");
 }
+
+/// A server closes a connection whose answer is not read for long.
+#[test]
+#[ignore = "needs an S3 server"]
+fn no_answer_of_a_bucket_takes_long_at_the_rate() {
+    let Some(store) = Store::start() else { return };
+    let directory = made_by("mkdir d; seq -f %01023.0f 1000 | topicfs append --create d t/0");
+    store.upload(&directory.path().join("d"), "d");
+    store.front.take_requests();
+    let read = "topicfs cat -o max_rate=1600K s3://logs/d t > read && topicfs cat d t | cmp - read";
+    store.sh(directory.path(), read).succeed();
+    let sizes = Vec::from_iter(store.front.take_requests().into_iter().map(|(_, size)| size));
+    assert!(sizes.iter().max().is_some_and(|largest| (100 << 10..102 << 10).contains(largest)), "{sizes:?}");
+}

@@ -40,6 +40,10 @@ use uplink::{Uplink, Upload};
 /// The beginning of a bucket's address: `s3://BUCKET/PREFIX`.
 pub(crate) const SCHEME: &str = "s3://";
 
+/// The smallest range into which `max_rate` divides a read. It fits the buffers of any socket.
+const MIN_RANGE_BYTES: u64 = 64 << 10;
+/// Above that size, even [`MAX_REQUESTS`] ranges that share the rate end within six seconds.
+const RANGES_PER_SECOND: u64 = 16;
 /// Each request takes a file descriptor, and a process usually has 1,024.
 const MAX_REQUESTS: usize = 96;
 const REQUEST_PAYER: HeaderName = HeaderName::from_static("x-amz-request-payer");
@@ -56,7 +60,7 @@ pub(crate) struct Bucket {
     credentials: Option<RwLock<Arc<Credentials>>>,
     timeout: Duration,
     requester_pays: bool,
-    has_max_rate: bool,
+    max_rate: Option<u64>,
     contact: Mutex<Contact>,
     gate: Gate,
     uplink: Uplink,
@@ -111,7 +115,7 @@ impl Bucket {
             location,
             timeout,
             requester_pays: options.requester_pays,
-            has_max_rate: route.max_rate.is_some(),
+            max_rate: route.max_rate,
             contact: Mutex::default(),
             gate: Gate::new(MAX_REQUESTS),
             uplink: Uplink::new(timeout),
@@ -223,6 +227,15 @@ impl Bucket {
     /// # Errors
     /// `StaleNetworkFileHandle` if the object was replaced or deleted since it was listed.
     pub(crate) fn read(&self, object: &ListedObject, position: u64, buffer: &mut [u8]) -> io::Result<()> {
+        // A server closes a connection on which it can't write for long. So with `max_rate`, requests are small.
+        let most = self.max_rate.map_or(u64::MAX, |rate| (rate / RANGES_PER_SECOND).max(MIN_RANGE_BYTES));
+        let most = usize::try_from(most).unwrap_or(usize::MAX);
+        (0..).zip(buffer.chunks_mut(most)).try_for_each(|(index, range): (u64, _)| {
+            self.read_range(object, position + index * most as u64, range)
+        })
+    }
+
+    fn read_range(&self, object: &ListedObject, position: u64, buffer: &mut [u8]) -> io::Result<()> {
         let range = position..position + buffer.len() as u64;
         let mut headers =
             vec![(header::RANGE, format!("bytes={}-{}", range.start, range.end.saturating_sub(1)))];
@@ -295,7 +308,7 @@ impl Bucket {
         mut receive: impl FnMut(Response<Body>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         // An upload on a slow link may take longer than the limit, so its time counts from the first failure. With `max_rate`, a download may too.
-        let is_quick = request.body.is_none() && !self.has_max_rate;
+        let is_quick = request.body.is_none() && self.max_rate.is_none();
         let mut deadline = is_quick.then(|| Instant::now() + self.timeout);
         let mut pauses = Pauses::new();
         let file = request.body.map(File::metadata).transpose().map_err(Failure::lasting)?;
