@@ -7,7 +7,7 @@ use crate::common::process::Run;
 
 #[test]
 fn a_missing_tool_is_shown_to_the_user_and_fails_in_ci() {
-    let test = "cli::readme::the_commands_of_the_readme_print_what_it_shows";
+    let test = "cli::readme::the_examples_of_reading_run";
     let run = |ci| {
         let mut suite = Command::new(env::current_exe().unwrap());
         suite.args(["--exact", test]).envs([("PATH", "/nowhere"), ("CI", ci)]).outcome()

@@ -7,41 +7,77 @@ Run it beside `data`, the unpacked sample data, with topicfs and jq in PATH. It 
 """
 
 import os
+import pty
+import re
 import subprocess
 from html import escape
+from itertools import groupby
 from pathlib import Path
 
 MOUNT = "topicfs mount data kafka"
 COMMANDS = [
-    ("ls -C -w 100 kafka", "each topic is a directory"),
-    ("tail -n 2 kafka/orders/0/log", "each partition has a log"),
-    ("grep -c payment-failed kafka/orders/*/log", ""),
-    ("jq -r .value kafka/orders/by-key/order-4711.jsonl | jq -c '[.at, .status]'", "one key's history"),
-    ("tail -n 1 kafka/sensors/0@decoded/log", "Avro as JSON"),
+    ("ls kafka/orders/0", "each partition is a directory"),
+    ("tail -n 1 kafka/app-logs/0/log", ""),
+    ("jq -c '[.at, .status]' kafka/orders/by-key/order-4711.txt", "a key's history"),
+    ("topicfs grep 'order-4711.*captured' data", "search all topics"),
+    ("topicfs tail -n 1 --pretty data shipments", "Protobuf, decoded"),
 ]
-COLUMNS = 104
-COLUMN_PIXELS = 8.4
+# Most shells have such an alias. The width is that of the picture.
+PRELUDE = 'ls() { command ls --color=auto --tabsize=0 --width=80 "$@"; }'
+COLUMNS = 80
+COLUMN_PIXELS = 8.43
 LINE_PIXELS = 19
 MARGIN_PIXELS = 16
+GREY = "#8b949e"
+# By the parameters of the escape sequence SGR.
+COLOURS = {"2": GREY, "31": "#ff7b72", "32": "#7ee787", "33": "#e3b341", "34": "#79c0ff", "35": "#d2a8ff", "36": "#56d4dd"}
+
+# A character, and its colour. An empty colour is the default one.
+Cell = tuple[str, str]
 
 
-def run(command: str) -> list[str]:
-    result = subprocess.run(["sh", "-c", command], check=True, stdout=subprocess.PIPE, text=True, env=os.environ | {"LC_ALL": "C"})
-    return result.stdout.expandtabs().splitlines()
+def run(command: str) -> str:
+    """Returns the text that a command prints on a terminal. The text must fit the terminal's buffer."""
+    screen, terminal = pty.openpty()
+    environment = {name: value for name, value in os.environ.items() if "COLOR" not in name}
+    environment |= {"LC_ALL": "C", "TERM": "xterm", "TZ": "UTC"}
+    subprocess.run(["sh", "-c", f"{PRELUDE}; {command} && printf '\\0'"], check=True, stdout=terminal, env=environment)
+    printed = b""
+    while not printed.endswith(b"\0"):
+        printed += os.read(screen, 4096)
+    os.close(screen)
+    os.close(terminal)
+    return printed[:-1].decode()
+
+
+def cells(line: str) -> list[Cell]:
+    found: list[Cell] = []
+    colour = ""
+    for parameters, character in re.findall(r"\x1b\[([\d;]*)m|(.)", line):
+        if character:
+            found.append((character, colour))
+        else:
+            colour = COLOURS.get(parameters.split(";")[-1], "")
+    return found
+
+
+def spans(row: list[Cell]) -> str:
+    runs = [(colour, escape("".join(cell[0] for cell in same))) for colour, same in groupby(row, lambda cell: cell[1])]
+    return "".join(f'<tspan fill="{colour}">{text}</tspan>' if colour else text for colour, text in runs)
 
 
 def prompt(command: str, comment: str) -> str:
-    remark = f'<tspan fill="#8b949e">   # {escape(comment)}</tspan>' if comment else ""
+    remark = f'<tspan fill="{GREY}">  # {escape(comment)}</tspan>' if comment else ""
     return f'<tspan fill="#7ee787">$ </tspan><tspan fill="#ffffff" font-weight="bold">{escape(command)}</tspan>{remark}'
 
 
 def session() -> list[str]:
     """Returns the lines of the screen as SVG. Long lines wrap, as in a terminal."""
-    lines = [prompt(MOUNT, "or kafka://host:9092, backup.tar, s3://bucket/prefix")]
+    lines = [prompt(MOUNT, "or kafka://host:9092, broker.tar, s3://bucket")]
     for command, comment in COMMANDS:
         lines.append(prompt(command, comment))
-        for line in run(command):
-            lines.extend(escape(line[start : start + COLUMNS]) for start in range(0, len(line), COLUMNS))
+        for line in map(cells, run(command).splitlines()):
+            lines.extend(spans(line[start : start + COLUMNS]) for start in range(0, len(line), COLUMNS))
     return lines
 
 

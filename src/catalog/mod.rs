@@ -113,7 +113,8 @@ fn paths_of(parts: &[String]) -> Result<Vec<PathBuf>, LogError> {
     let mut paths = Vec::new();
     parts.iter().try_for_each(|part| expand(part, &mut paths))?;
     if paths.is_empty() {
-        let reason = "SOURCE is empty: name a data directory, as in log.dirs";
+        let reason =
+            "SOURCE is empty: name a cluster as kafka://HOST:PORT, or a data directory as in log.dirs";
         return Err(not_a_source(Path::new(&parts.join(",")), reason));
     }
     Ok(paths)

@@ -10,6 +10,7 @@ mod grep;
 mod groups;
 mod head;
 pub(super) mod overview;
+pub(super) mod parts;
 mod replicas;
 mod sections;
 mod shared;
@@ -412,7 +413,7 @@ pub struct SalvageArgs {
     /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
-    /// Options, separated by commas, such as follow_symlinks, max_batch_bytes=1GiB, s3.endpoint=URL or tiered_key=FILE. docs/commands.md lists all of them
+    /// Options, separated by commas, such as follow_symlinks, max_batch_bytes=1GiB, s3.endpoint=URL or tiered_key=FILE. `topicfs help options` has all
     #[arg(long = "option", value_name = "OPT,..", help_heading = CONFIGURATION)]
     pub options: Vec<String>,
     /// A YAML file with the same options; --option overrides it

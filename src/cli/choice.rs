@@ -115,7 +115,7 @@ impl PrintArgs {
                 return anyhow!("--format {name}: {PARQUET_ADVICE}");
             }
             anyhow!(
-                "--format {name}: expected one of {}, {ARROW}",
+                r"--format {name}: expected one of {}, {ARROW}, or a kcat format string such as '%k %s\n'",
                 Vec::from_iter(formats.extensions()).join(", ")
             )
         };

@@ -28,13 +28,14 @@ pub(super) fn cell(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Returns the two largest units of a duration, as in `3d4h` and `12m5s`.
+/// Returns the two largest units of a duration, as in `3d4h` and `12m5s`. The second is left out if it is zero.
 pub(super) fn duration(seconds: i64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
-    match seconds {
-        ..60 => format!("{seconds}s"),
-        60..3600 => format!("{minutes}m{}s", seconds % 60),
-        3600..86_400 => format!("{hours}h{}m", minutes % 60),
-        _ => format!("{days}d{}h", hours % 24),
-    }
+    let (first, rest, unit) = match seconds {
+        ..60 => return format!("{seconds}s"),
+        60..3600 => (format!("{minutes}m"), seconds % 60, 's'),
+        3600..86_400 => (format!("{hours}h"), minutes % 60, 'm'),
+        _ => (format!("{days}d"), hours % 24, 'h'),
+    };
+    if rest == 0 { first } else { format!("{first}{rest}{unit}") }
 }

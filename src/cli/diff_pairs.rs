@@ -57,6 +57,10 @@ impl Pairing {
                 "--rename {old}={new}: no such topic of A is compared"
             );
         }
+        ensure!(
+            !(*is_only_renamed && a.is_empty()),
+            "--rename gives no topic of A another name, so nothing is compared"
+        );
         Ok([a, b.into_iter().map(|(name, own)| (text(&name), own)).collect()])
     }
 }

@@ -346,7 +346,9 @@ fn age_of(run: Stamp) -> String {
 fn describe_lack(lack: &Lack) -> String {
     const LATER: &str = "later commits of groups";
     match lack {
-        Lack { records: 0, partitions: 0 } => format!("It lacks no newer record, only any {LATER}"),
+        Lack { records: 0, partitions: 0 } => {
+            "It has all the records of the newest run. Its consumer group offsets are older".to_owned()
+        }
         Lack { records, partitions: 0 } => {
             format!("It lacks up to {}, and {LATER}", counted(*records, "newer record"))
         }

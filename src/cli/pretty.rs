@@ -15,6 +15,7 @@ use std::io::{self, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use clap::ColorChoice;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -61,14 +62,16 @@ impl Look {
             Self::Pretty => fs.missing_schema(&file.node),
         }
     }
+}
 
-    /// Returns the writer for the content of files.
-    pub(super) fn output(self, opened: Opened<'_>) -> Output<'_> {
-        self.coloured_output(opened, Lines { has_colours: has_colours(), only_matching: false })
+impl PrintArgs {
+    pub(super) fn has_colours(&self) -> bool {
+        self.color == ColorChoice::Always || self.color == ColorChoice::Auto && has_colours()
     }
 
-    pub(super) fn coloured_output(self, opened: Opened<'_>, colours: Lines) -> Output<'_> {
-        if self == Self::Plain {
+    /// Returns the writer for the content of files.
+    pub(super) fn output<'a>(&self, opened: Opened<'a>) -> Output<'a> {
+        if !self.pretty {
             return Box::new(Stdout);
         }
         let local = local_timezone().unwrap_or(TimeZone::UTC);
@@ -78,7 +81,7 @@ impl Look {
             topic: String::new(),
             zone: local.clone(),
             local,
-            colours,
+            colours: Lines { has_colours: self.has_colours(), only_matching: false },
             unfinished: Vec::new(),
         })
     }
@@ -111,6 +114,8 @@ struct Record<'a> {
     key_json: Option<&'a RawValue>,
     #[serde(borrow)]
     value_json: Option<&'a RawValue>,
+    key_schema: Option<serde_json::Value>,
+    value_schema: Option<serde_json::Value>,
     headers: Vec<(Payload, Option<Payload>)>,
 }
 
@@ -167,6 +172,11 @@ impl PrettyOutput<'_> {
         self.colours.paint(PATH_COLOUR, out, |out| push_escaped(place.as_bytes(), out));
         out.extend_from_slice(b"  ");
         self.colours.paint(TIME_COLOUR, out, |out| out.extend(self.time(record.timestamp).bytes()));
+        for (label, schema) in [("key schema", &record.key_schema), ("schema", &record.value_schema)] {
+            let Some(schema) = schema else { continue };
+            let name = schema.as_str().map_or_else(|| schema.to_string(), str::to_owned);
+            push_escaped(format!("  {label} {name}").as_bytes(), out);
+        }
         if let Some(state) = transaction {
             out.extend(format!("  in an {state} transaction").bytes());
         }

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::args::PrintArgs;
-use super::pretty::{self, Look};
+use super::pretty;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::view::formats::format::Format;
@@ -20,7 +20,7 @@ pub(super) struct FilePrinter<'a> {
 
 impl<'a> FilePrinter<'a> {
     pub(super) fn new(fs: &'a Fs, print: &PrintArgs) -> Self {
-        let (out, is_one_table) = (Look::of(print).output(fs.opened()), print.is_one_table(fs.formats()));
+        let (out, is_one_table) = (print.output(fs.opened()), print.is_one_table(fs.formats()));
         Self { fs, out, is_one_table, has_header: false, lens: Vec::new() }
     }
 

@@ -36,7 +36,8 @@ pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
         ));
     }
     if !fs.source.has_local_files() {
-        let line = format!("only {own} can read {}", point.display());
+        let root = if access.allow_other && own != "root" { " and root" } else { "" };
+        let line = format!("only {own}{root} can read {}", point.display());
         return match access.allow_other {
             true => Some(format!(
                 "{line}: allow_other uses the permissions of the source's files, and a cluster has no files. Each user \

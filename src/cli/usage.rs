@@ -11,11 +11,17 @@ use super::habits::kinds::is_place;
 use super::habits::lookup::{Index, WRITERS};
 use super::messages::print_help;
 use super::status::{COULD_NOT_RUN, missing_path};
+use crate::config::has_default_source;
+use crate::format::names::is_valid_topic;
 
 /// Prints what clap has returned in place of the arguments. `words` follow the program's name.
 pub(super) fn report(error: &clap::Error, words: &[String]) -> ExitCode {
     let mut topicfs = TopicFs::command();
     topicfs.build();
+    if words == ["help", "options"] {
+        print_help(&brief::of_options());
+        return ExitCode::SUCCESS;
+    }
     let command = named_command(&topicfs, words);
     if !error.use_stderr() {
         let is_brief = error.kind() == ErrorKind::DisplayHelp && words.iter().any(|word| word == "-h");
@@ -26,7 +32,7 @@ pub(super) fn report(error: &clap::Error, words: &[String]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
-        eprint!("{}", error.render());
+        eprint!("{}", brief::of(command.unwrap_or(&topicfs)));
         return ExitCode::from(COULD_NOT_RUN);
     }
     let (message, examples) = explain(error, words, &topicfs, command.unwrap_or(&topicfs));
@@ -42,8 +48,19 @@ pub(super) fn with_advice(error: String, words: &[String]) -> String {
     let is_news = |guess: &Guess| guess.line.as_ref().is_none_or(|line| !error.contains(line));
     match Guess::new(words).filter(is_news).and_then(|guess| guess.advice()) {
         Some(advice) => format!("{error}; {advice}"),
+        None if is_name_as_source(&error, words) => {
+            format!("{error}; to use your default source, write @ as SOURCE")
+        }
         None => error,
     }
+}
+
+/// Whether the user has a default source, and may have left it out before the name of a topic or a group.
+fn is_name_as_source(error: &str, words: &[String]) -> bool {
+    let missing = error.strip_suffix(": no such file or directory");
+    missing.is_some_and(|name| is_valid_topic(name) && words.iter().any(|word| word == name))
+        && !words.iter().any(|word| is_place(word))
+        && has_default_source()
 }
 
 /// Returns the command or subcommand with which the line begins.

@@ -44,7 +44,7 @@ pub use keys::help;
 pub(crate) use keys::help_of;
 pub(crate) use keys::option_words;
 pub(crate) use kind::local_timezone;
-pub(crate) use named::source_names;
+pub(crate) use named::{has_default_source, source_names};
 pub(crate) use text::read as read_text;
 pub(crate) use value::{parse_duration, parse_size};
 pub use words::Caller;

@@ -44,6 +44,11 @@ pub(super) fn resolve(source: &str, config: &mut Config) -> Result<String, Confi
     Ok(Definitions::read()?.apply(name, config)? + rest)
 }
 
+/// Whether `@` stands for a source.
+pub(crate) fn has_default_source() -> bool {
+    resolve("@", &mut Config::default()).is_ok()
+}
+
 /// Returns the names in the user's file, each with its `@`.
 pub(crate) fn source_names() -> Result<Vec<String>, ConfigError> {
     Ok(Definitions::read()?.sources.keys().map(|name| format!("@{name}")).collect())

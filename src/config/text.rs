@@ -38,8 +38,17 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 
 /// Returns true for a broker's `server.properties`. Some users pass that file to `--config`, but it describes SOURCE.
 pub(super) fn is_broker_config(text: &str) -> bool {
+    has_any_property(text, &BROKER_KEYS)
+}
+
+/// Returns true for a `client.properties` or a `kcat.conf`, which `--command-config` takes.
+pub(super) fn is_client_config(text: &str) -> bool {
+    has_any_property(text, &["bootstrap.servers", "metadata.broker.list", "security.protocol"])
+}
+
+fn has_any_property(text: &str, keys: &[&str]) -> bool {
     let properties = Properties::parse(text.as_bytes());
-    properties.is_ok_and(|properties| BROKER_KEYS.iter().any(|key| properties.get(key).is_some()))
+    properties.is_ok_and(|properties| keys.iter().any(|key| properties.get(key).is_some()))
 }
 
 /// Finds the first place where more lists and mappings are nested than any option needs. Returns its line and

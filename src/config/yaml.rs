@@ -41,7 +41,7 @@ pub(super) fn read(config: &mut Config, path: &Path, text: &str) -> Result<(), C
 pub(super) fn read_sources(path: &Path, text: &str) -> Result<Sources, ConfigError> {
     check_nesting(path, text)?;
     let file = serde_yaml::Deserializer::from_str(text);
-    file.deserialize_any(OrEmpty(sources::File)).map_err(|error| located(path, &error))
+    file.deserialize_any(OrEmpty(sources::File)).map_err(|error| located(path, text, &error))
 }
 
 /// Parses the options of one named source into `config`.
@@ -61,13 +61,17 @@ fn read_below(keys: &[&str], config: &mut Config, path: &Path, text: &str) -> Re
     let names = Below(keys, Names { allows_source: !keys.is_empty() }).deserialize(file());
     names.map_err(|error| match text::is_broker_config(text) {
         true => ConfigError::BrokerConfig(path.to_owned()),
-        false => located(path, &error),
+        false if text::is_client_config(text) => {
+            let cause = "this is a Kafka client's configuration; give it as SOURCE, or with --command-config";
+            ConfigError::Unreadable { path: path.to_owned(), cause: std::io::Error::other(cause) }
+        }
+        false => located(path, text, &error),
     })?;
     let mut formats = Formats::clone(&config.options.formats);
     let section = Below(keys, OrEmpty(formats::File { formats: &mut formats }));
-    section.deserialize(file()).map_err(|error| located(path, &error))?;
+    section.deserialize(file()).map_err(|error| located(path, text, &error))?;
     config.options.formats = formats.into();
-    Below(keys, OrEmpty(File { config })).deserialize(file()).map_err(|error| located(path, &error))?;
+    Below(keys, OrEmpty(File { config })).deserialize(file()).map_err(|error| located(path, text, &error))?;
     client::anchor_paths(config, path.parent().unwrap_or(path));
     Ok(())
 }
@@ -102,7 +106,7 @@ pub(super) fn write(config: &Config) -> String {
 }
 
 /// Converts a parser error. Its position moves to the front of the message, where editors expect it.
-fn located(path: &Path, error: &serde_yaml::Error) -> ConfigError {
+fn located(path: &Path, text: &str, error: &serde_yaml::Error) -> ConfigError {
     let mut message = error.to_string();
     let (line, column) = match error.location() {
         Some(location) => (location.line(), location.column()),
@@ -117,7 +121,10 @@ fn located(path: &Path, error: &serde_yaml::Error) -> ConfigError {
         "found character that cannot start any token",
         "did not find expected alphabetic or numeric character",
     ];
-    if unquoted.contains(&message.as_str()) {
+    let is_indented_by_tab = |own: &str| own.trim_start_matches(' ').starts_with('\t');
+    if text.lines().nth(line.saturating_sub(1)).is_some_and(is_indented_by_tab) {
+        message.push_str("; this line is indented with a tab, but YAML needs spaces");
+    } else if unquoted.contains(&message.as_str()) {
         message.push_str("; put the value in quotes, as in '%o' or '*'");
     }
     ConfigError::File { path: path.to_owned(), line, column, message }

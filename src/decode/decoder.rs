@@ -54,6 +54,18 @@ pub(crate) fn may_have_convention(record: &Record<'_>) -> bool {
     record.value.is_some_and(has_mark) || record.key.is_some_and(|key| has_mark(key) || may_have_window(key))
 }
 
+/// Whether MirrorMaker or `suppress()` of Kafka Streams has written this record. Their numbers only look like schema ids.
+fn has_own_format(topic: &str, record: &Record<'_>) -> bool {
+    // A version of two bytes, and a time. Applications call their own topics `heartbeats` too.
+    let is_heartbeat = matches!(record.value, Some([0, 0, 0, 0, _, _, _, _, _, _]));
+    let has_buffer_version =
+        || record.headers.iter().any(|one| matches!((one.name, one.value), (b"v", Some([_]))));
+    topic.starts_with("mm2-offset-syncs")
+        || topic.ends_with("internal") && topic.contains("checkpoints")
+        || topic.ends_with("heartbeats") && is_heartbeat
+        || topic.ends_with("-changelog") && has_buffer_version()
+}
+
 impl RecordDecoder for SchemaDecoder {
     fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
         Some(match self.read_and_note(record, part, out)? {
@@ -266,7 +278,9 @@ impl SchemaDecoder {
         };
         // A big-endian number or random bytes are no cause for a note, unless the user expects a schema.
         let is_doubtful = !id.is_probable()
-            || id.kind == IdKind::Registry && part.of(record).map(<[u8]>::len) == Some(size_of::<i64>());
+            || id.kind == IdKind::Registry && part.of(record).map(<[u8]>::len) == Some(size_of::<i64>())
+            || matches!(id.kind, IdKind::Registry | IdKind::Global)
+                && has_own_format(&self.schemas.topic, record);
         let name = self.name(id);
         let advice = || {
             record

@@ -26,6 +26,14 @@ pub(super) struct Window {
     sequence: Option<i32>,
 }
 
+/// Whether `stored` is `key` with a window behind it.
+#[inline]
+pub(crate) fn is_key_with_window(stored: &[u8], key: &[u8]) -> bool {
+    stored.len() >= key.len() + size_of::<i64>()
+        && stored.starts_with(key)
+        && Window::splits(stored).any(|(inner, window)| inner.len() == key.len() && window.is_usual())
+}
+
 impl Window {
     /// Returns the ways in which a key may be another one with a window.
     pub(super) fn splits(key: &[u8]) -> impl Iterator<Item = (&[u8], Self)> {

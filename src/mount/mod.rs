@@ -118,7 +118,7 @@ pub enum MountError {
     },
     /// The source lies inside a topicfs mount.
     #[error(
-        "{} is inside the topicfs mount on {}: use ls, cat and tail there, or name the data directory itself",
+        "{} is inside the topicfs mount on {}: use ls, cat and tail there",
         source_path.display(), mount.display()
     )]
     SourceInMount {

@@ -52,7 +52,7 @@ fn check_truncation(session: &Session) {
     follow_replacement(
         session,
         "'a b' $K t -o as_of=2099-01-01,cache=off --rename t=new",
-        "gains up to 5 records that the source has lost. It lacks no newer record",
+        "gains up to 5 records that the source has lost. It has all the records of the newest run",
         ("new", 5),
     );
     assert_eq!(advice(session, "'a b' $K u").len() + advice(session, "'a b/run-1' $K").len(), 0);

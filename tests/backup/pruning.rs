@@ -192,7 +192,7 @@ fn a_shorter_keep_waits_for_the_grace_period_and_a_longer_one_cancels_it() {
             "add t 1 1; add u 1 1; for h in -72 -54 -36 -18; do at $h topicfs backup d b {usual}; done"
         ));
         session.says(0, &slip(0), "the older runs of all topics (so far: 1-3)");
-        session.says(0, "topicfs backup --list b", "--keep 20h0m is shorter than");
+        session.says(0, "topicfs backup --list b", "--keep 20h is shorter than");
         assert_eq!(listed(&session, "waiting_keep")[4]["period_ms"], 20 * 3_600_000);
         session.says(0, "at +18 topicfs backup d b", "so far: 1-4");
         assert!(!session.run("at +36 topicfs backup d b --keep 365d 2>&1").contains("shorter"));

@@ -221,6 +221,9 @@ fn the_first_advice_brings_back_all_that_the_kept_runs_have() {
     }
     year.live_a_week();
     year.check(Accident::Compacted);
+    let period =
+        "topicfs restore b $K events --from 2020-01-01 --rename events=late --allow-expired 2>&1 || true";
+    assert!(year.session.run(period).contains("events is compacted, so --from leaves out"));
     for (topic, expected) in &year.rescued {
         assert!(!expected.is_empty() && expected.is_subset(&year.values_of(topic)), "{topic}: {expected:?}");
     }

@@ -1,4 +1,4 @@
-//! Real brokers change their files below a mount in all the ways that `docs/mount.md` lists. The mount must
+//! Real brokers change their files below a mount in all the ways that `docs/development/internals-mount.md` lists. The mount must
 //! always show what a consumer receives.
 
 use std::fs;

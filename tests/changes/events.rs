@@ -2,7 +2,7 @@
 //! later.
 //!
 //! The tests perform the broker's file operations themselves, so that they can check the mount between two
-//! operations. In `tests/brokers/events.rs`, real brokers do the same. `docs/mount.md` describes the
+//! operations. In `tests/brokers/events.rs`, real brokers do the same. `docs/development/internals-mount.md` describes the
 //! expected behaviour.
 
 use std::fs::{self, File};

@@ -9,7 +9,10 @@ use crate::common::script::bash;
 use crate::common::simulated::SimulatedCluster;
 
 /// The line before a Tab, and after it. `CLUSTER` stands for an address.
-const LINES: [(&str, &str); 12] = [
+const LINES: [(&str, &str); 15] = [
+    ("topicfs cat --format js", "topicfs cat --format jsonl"),
+    ("topicfs cat --from last-10", "topicfs cat --from last-10m"),
+    ("topicfs groups --to ea", "topicfs groups --to earliest"),
     ("topicfs umo", "topicfs umount"),
     ("topicfs tail --pre", "topicfs tail --pretty"),
     ("topicfs topics @sa", "topicfs topics @sample"),

@@ -81,3 +81,30 @@ fn the_demo_ends_by_an_interrupt_and_removes_its_files() {
     assert!(demo.end().success());
     assert_eq!(std::fs::read_dir(directory.path()).expect("listed").count(), 0);
 }
+
+#[test]
+fn the_lines_of_the_demo_fit_a_screen_and_work_before_topicfs_is_installed() {
+    if !mounted::can_mount() {
+        return;
+    }
+    let directory = tempfile::Builder::new().prefix("a b").tempdir().expect("a directory");
+    let mut demo = topicfs();
+    demo.arg("demo").env("TMPDIR", directory.path()).env("PATH", "/usr/bin:/bin");
+    let mut demo = demo.stdout(Stdio::piped()).start();
+    let mut lines = BufReader::new(demo.stdout.take().expect("its output")).lines().map_while(Result::ok);
+    let shown = Vec::from_iter(lines.by_ref().take_while(|line| !line.starts_with("Press Ctrl-C")));
+    let commands = Vec::from_iter(shown.iter().filter_map(|line| line.strip_prefix("  ")));
+    assert!(shown.len() <= 21 && (8..=11).contains(&commands.len()), "{shown:#?}");
+    assert!(shown.iter().all(|line| line.len() < 80 || line.contains("export") || line.contains("cd ")));
+    let mut shell = Command::new("/bin/sh");
+    shell.arg("-ec").arg(commands.join("\n")).env_clear().env("PATH", "/usr/bin:/bin");
+    let (code, printed, said) = shell.env("XDG_CACHE_HOME", directory.path().join("cache")).outcome();
+    assert_eq!((code, &*said), (0, ""));
+    for words in
+        ["by-offset", "orders/0/log:28", "tea-house-2", "schema 8", "payments/0/by-offset", "warehouse"]
+    {
+        assert!(printed.contains(words), "no {words} in {printed}");
+    }
+    demo.signal("INT");
+    assert!(demo.end().success());
+}

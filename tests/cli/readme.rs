@@ -1,4 +1,4 @@
-//! What the README shows is what happens.
+//! What the README's picture and the pages of the manual show is what happens.
 
 use std::path::Path;
 
@@ -9,23 +9,6 @@ use crate::common::mounted::{self, Mounted, wait_until};
 use crate::common::process::Run;
 use crate::common::sample::{self, check_document};
 use crate::common::script::sh;
-
-#[test]
-fn the_commands_of_the_readme_print_what_it_shows() {
-    if !["jq", "find"].iter().all(|tool| mounted::has(tool)) {
-        return;
-    }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let readme = std::fs::read_to_string(root.join("README.md")).expect("README.md");
-    let examples = examples(&readme);
-    assert!(examples.len() >= 5, "{} examples", examples.len());
-    let data = sample::data();
-    let Some(mount) = Mounted::new(data.path().join("data")) else { return };
-    for (command, shown) in examples {
-        let (_, printed, said) = sh(mount.point(), &command).outcome();
-        assert_eq!(printed, shown, "$ {command}\n{said}");
-    }
-}
 
 #[test]
 fn the_picture_of_the_readme_shows_real_output() {
@@ -63,7 +46,7 @@ fn the_commands_of_the_document_of_repair_print_what_it_shows() {
 #[test]
 fn the_examples_of_reading_run() {
     if mounted::has("jq") {
-        check_document("docs/reading.md", 18, sample::data().path());
+        check_document("docs/reading.md", 17, sample::data().path());
     }
 }
 

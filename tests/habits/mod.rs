@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `first_tries` | the lines of `first-tries.txt`, on a real broker |
+//! | `hints` | the first mistakes of a new user |
 //! | `reading` | patterns, `head`, `--count`, tables and times |
 //! | `reports` | reports as JSON |
 //! | `rules` | wrong command lines that no table knows |
@@ -12,6 +13,7 @@
 
 mod brokers;
 mod first_tries;
+mod hints;
 mod reading;
 mod reports;
 mod rules;

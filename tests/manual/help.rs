@@ -90,7 +90,10 @@ pub fn unwrapped(text: &str) -> String {
 fn no_help_refers_to_another_command_for_an_argument() {
     // The help of `topicfs` itself is the table of contents.
     for help in &HELPS[1..] {
-        let text = unwrapped(&help.text).to_lowercase().replace("`topicfs ", "`");
+        let text = unwrapped(&help.text)
+            .to_lowercase()
+            .replace("`topicfs help options`", "")
+            .replace("`topicfs ", "`");
         for phrase in
             ["as for `", "as in `", "as after `", "as with `", "see `", "`mount", "--help`", "`help "]
         {

@@ -1,4 +1,4 @@
-//! Runs each example of the help texts, and each line of the README's `sh` blocks. `help_outcomes` says what they must do.
+//! Runs each example of the help texts, and each line in the `sh` blocks of the README and the guide. `help_outcomes` says what they must do.
 //!
 //! The examples of one text run in their order in a directory of their own, which has the sample data as `data`. Absolute
 //! paths and `~` lead into that directory, and the addresses of clusters lead to the test's own brokers.
@@ -197,15 +197,15 @@ fn needs_servers(example: &str) -> bool {
 fn can_run(example: &str, outcome: &Outcome) -> bool {
     let all = format!("{} {}", without_comment(example), outcome.check);
     let uses = |word: &str| all.split([' ', '.', ')']).any(|used| used == word);
-    ["jq", "less", "man", "sqlite3", "zsh"].into_iter().filter(|tool| uses(tool)).all(has)
+    ["jq", "less", "man", "zsh"].into_iter().filter(|tool| uses(tool)).all(has)
         && (outcome.end != End::AfterConfirmation || has("script"))
         && (!["mount", "umount", "demo"].into_iter().any(uses) || can_mount())
         && (!example.contains("allow_other") || is_root())
 }
 
-/// The README's commands, each with the assignments of variables that precede it.
+/// The commands of the README and the guide, each with the assignments of variables that precede it.
 fn readme_examples() -> Vec<(String, String)> {
-    let readme = document("README.md");
+    let readme = document("README.md") + &document("docs/guide.md");
     let (mut variables, mut examples) = (String::new(), Vec::new());
     for line in scripts(&readme).into_iter().flat_map(str::lines).filter(|line| !line.is_empty()) {
         if line.split(' ').next().is_some_and(|word| word.contains('=')) && !line.contains("topicfs") {
@@ -234,7 +234,7 @@ fn delete_topics(kafka: &mut Kafka, playground: &Playground<'_>, boot: &str) {
     wait_until("the topics are deleted", || list().is_empty());
 }
 
-/// Compares what an example of the README has saved or restored with what Kafka's consumer reads from `orders`. Returns
+/// Compares what an example of the README or the guide has saved or restored with what Kafka's consumer reads from `orders`. Returns
 /// false for the other examples.
 fn compare_with_consumer(kafka: &mut Kafka, playground: &Playground<'_>, boot: &str, example: &str) -> bool {
     let words = Vec::from_iter(without_comment(example).split_whitespace());
@@ -304,10 +304,10 @@ fn the_examples_on_clusters_and_buckets_work() {
         failures.extend(playground.run(&variables, &example));
         compared += usize::from(compare_with_consumer(&mut kafka, &playground, &servers.cluster, &example));
     }
-    assert_eq!(compared, 4, "the README has two backups, a copy and a restore");
+    assert_eq!(compared, 4, "the README and the guide have two backups, a copy and a restore");
     drop(playground);
 
-    // The README's restore has created this topic, and an example of `copy` needs the name.
+    // The guide's restore has created this topic, and an example of `copy` needs the name.
     kafka.run(&["delete-topic", &servers.cluster, "orders-restored"]);
     for help in HELPS.iter().filter(|help| help.examples().iter().any(|example| needs_servers(example))) {
         let playground = Playground::new(Some(&servers));

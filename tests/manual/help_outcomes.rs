@@ -57,19 +57,21 @@ const DIVERGED: &str = "cp -r data data-1; cp -r data data-2; echo a | topicfs a
 
 #[rustfmt::skip]
 pub const OUTCOMES: &[Outcome] = &[
-    // Only in the README
-    example("mkdir live dead", "test -d live -a -d dead"),
+    // Only in the README and the guide
+    example("mkdir live", "test -d live"),
+    example("mkdir dead", "test -d dead"),
     example("9092 live", "test -d live/orders/3"),
-    example("data dead", "test -d dead/sensors"),
+    example("tar.gz dead", "test -d dead/sensors").after("cp -r data disk; corrupt disk; tar -czf broker-1.tar.gz disk"),
+    example("dead/orders/0/problems", "printed '^1498 ' && printed 'offset 487'"),
+    example("cat live/orders/follow", "produce; printed 'new.*record'").ends(End::Never),
+    example(">> live/orders/0/append", "last_of $cluster orders/0 '^{.status.:.paid.}$'"),
     example("tail -n 3 live/", "lines 3 && printed order-"),
     example("cat live/orders/by-key/", r#"printed '"key":"order-5511".*delivered'"#),
     example("jq .value dead/", "printed '^18.3$'"),
-    example("sqlite3", "printed '^951$'"),
     example("tail -qf --key", r#"produce; printed '"new":"record"' && printed captured"#).ends(End::Never),
-    example("$k orders/table.jsonl", "lines 950"),
     example("by-time/10:00..10:05", "printed order-4711"),
     example("append --key order-4711 $k", r#"topicfs cat $cluster orders/by-key/order-4711 | grep -qx '{"status":"paid"}'"#),
-    example("append $k orders/append.jsonl", "has_key $cluster orders order-1 'a dead letter'"),
+    example("now $k orders/append.jsonl", "has_key $cluster orders order-1 'a dead letter'"),
     example("billing --skip orders/3 --execute", "topicfs groups $cluster billing | grep -q 'orders  *3  *11 '"),
     example("backup $k snapshots", "same $cluster orders snapshots orders"),
     example("restore snapshots", "same $cluster orders $cluster orders-restored"),

@@ -1,6 +1,8 @@
 //! The manual and the help texts: their examples run, their links lead somewhere, and searches find the right page.
 
+mod brief;
 mod commands;
+mod guide;
 mod help;
 mod help_examples;
 mod help_outcomes;

@@ -50,6 +50,25 @@ fn questions_from_the_trackers_of_other_tools_lead_to_the_right_page() {
     assert!(misses.is_empty(), "{}", misses.join("\n"));
 }
 
+#[test]
+fn the_words_of_newcomers_are_in_the_manual() {
+    for (words, page) in [
+        ("default cluster", "connect.md"),
+        ("rebalance", "groups.md"),
+        ("rate limit", "large.md"),
+        ("cache size", "cache.md"),
+        ("basic auth", "schemas.md"),
+        ("macOS", "install.md"),
+        ("hot keys", "cookbook.md"),
+        ("duplicate messages", "cookbook.md"),
+        ("largest messages", "cookbook.md"),
+        ("per hour", "cookbook.md"),
+        ("replay fixed rate", "cookbook.md"),
+    ] {
+        assert!(search(words).iter().take(3).any(|found| found == page), "{words}: {:?}", search(words));
+    }
+}
+
 /// Returns the source code, with each string on one line and without its escaped quotes.
 fn source_code() -> String {
     let text: String = files("src", ".rs").iter().map(|file| document(file)).collect();

@@ -4,6 +4,7 @@ mod bookmarks;
 mod brokers;
 mod filters;
 mod flags;
+mod kinds;
 mod tables;
 
 use std::path::Path;

@@ -55,7 +55,7 @@ fn script(cluster: &SimulatedCluster, command: &str) -> String {
 
 #[test]
 fn each_command_of_the_readme_that_reads_a_cluster_is_listed() {
-    let readme = include_str!("../../README.md");
+    let readme = concat!(include_str!("../../README.md"), include_str!("../../docs/guide.md"));
     let lines =
         Vec::from_iter(readme.lines().filter(|line| line.contains("topicfs ") && line.contains(" $k")));
     assert!(lines.len() >= LEVEL.len());

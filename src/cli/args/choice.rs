@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ColorChoice};
 
 const CHOOSING: &str = "Which records";
 const SHOWING: &str = "How they are shown";
@@ -29,7 +29,7 @@ pub(crate) struct ChoiceArgs {
     /// Only records with this key, as it is stored or shown
     #[arg(long, short = 'k', allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) key: Option<String>,
-    /// Only records that pass this jq filter, such as '.value.total > 100'. It sees the fields topic, partition, offset, timestamp, key, value and headers; may be repeated
+    /// Only records that pass this jq filter, such as '.value.total > 100'. It sees the fields of --json, such as key, value, headers and value_schema; may be repeated
     #[arg(long = "where", value_name = "FILTER", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) filters: Vec<String>,
     /// Give the filter the variable $NAME with this text; may be repeated
@@ -60,7 +60,10 @@ pub(crate) struct PrintArgs {
     /// Decode Avro and Protobuf, and print them as JSON
     #[arg(long, help_heading = SHOWING)]
     pub(crate) decoded: bool,
-    /// Show each record in a readable layout: partition, offset, local time, key, headers, and the decoded and indented value
+    /// Show each record in a readable layout: partition, offset, local time, schema id, key, headers, and the decoded and indented value
     #[arg(long, short = 'p', conflicts_with = "format", help_heading = SHOWING)]
     pub(crate) pretty: bool,
+    /// When --pretty and grep use colours: auto, always, never
+    #[arg(long, value_name = "WHEN", default_value = "auto", hide_possible_values = true, hide_default_value = true, help_heading = SHOWING)]
+    pub(crate) color: ColorChoice,
 }

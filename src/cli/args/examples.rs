@@ -19,7 +19,7 @@ Exit status of all commands:
   1  the command ran and found something: corrupt data, a difference, a path that does not exist
   2  the command could not run, or did not do what it was told
 
-`topicfs COMMAND --help` explains a command, and -h gives a summary. `topicfs help mount` also lists all options for -o.";
+`topicfs COMMAND --help` explains a command, and -h gives a summary. `topicfs help options` lists the options for -o.";
 
 const MOUNT_EXAMPLES: &str = "\
 Examples:

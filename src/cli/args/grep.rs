@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ColorChoice, ValueEnum, value_parser};
+use clap::{Args, ValueEnum, value_parser};
 
 use super::choice::PrintArgs;
 use super::examples::GREP_EXAMPLES;
@@ -83,15 +83,6 @@ pub struct GrepArgs {
     /// Print each match on a line, without the rest of the record
     #[arg(long, conflicts_with_all = ["invert_match", "format", "json", "pretty"])]
     pub(crate) only_matching: bool,
-    /// When to use colours: auto, always, never
-    #[arg(
-        long,
-        value_name = "WHEN",
-        default_value = "auto",
-        hide_possible_values = true,
-        hide_default_value = true
-    )]
-    pub(crate) color: ColorChoice,
     /// The flags that choose and show records.
     #[command(flatten)]
     pub(crate) print: PrintArgs,

@@ -15,7 +15,7 @@ pub(super) const CONFIGURATION: &str = "Configuration";
 /// The options that choose how data is shown. `mount` and the commands that work without a mount share them.
 #[derive(Debug, Clone, Default, Args)]
 pub struct OptionArgs {
-    /// Options as NAME or NAME=VALUE, separated by commas. See the list below; docs/commands.md has all options
+    /// Options as NAME or NAME=VALUE, separated by commas. See the list below; `topicfs help options` has all
     #[arg(short = 'o', value_name = "OPT,..", help_heading = CONFIGURATION)]
     pub options: Vec<String>,
     /// A YAML file with the same options; -o overrides it

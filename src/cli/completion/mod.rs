@@ -13,6 +13,7 @@ use std::process::ExitCode;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use clap::builder::PossibleValue;
 use clap::{Arg, ArgMatches, Command, CommandFactory, value_parser};
 
 use super::args::{OptionArgs, TopicFs};
@@ -20,6 +21,7 @@ use super::messages::result_bytes;
 use crate::config;
 use crate::net::program;
 use crate::units::printable::is_printable;
+use crate::view::formats::format::Formats;
 use names::Names;
 
 /// Leaves a part of half a second for starting this process, and for the shell.
@@ -137,11 +139,7 @@ fn of_argument(command: &Command, matches: &ArgMatches, arg: &Arg, typed: &str) 
         {
             ("source", Names::Partitions)
         }
-        _ => {
-            let choices: Vec<_> =
-                arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
-            return Some(if choices.is_empty() { vec![FILES] } else { choices });
-        }
+        _ => return Some(own_words(command, arg)),
     };
     let options = OptionArgs {
         options: values(matches, "options"),
@@ -150,4 +148,22 @@ fn of_argument(command: &Command, matches: &ArgMatches, arg: &Arg, typed: &str) 
         client_properties: values(matches, "client_properties"),
     };
     names.find(&first(source)?, &options, typed)
+}
+
+/// Returns the values of an argument that don't depend on the source. Only a path asks for the names of files.
+fn own_words(command: &Command, arg: &Arg) -> Vec<String> {
+    const TIMES: [&str; 3] = ["last-10m", "last-1h", "last-1d"];
+    let (choices, formats) = (arg.get_possible_values(), Formats::default());
+    let placeholder = arg.get_value_names().map(|names| names.join(" ")).unwrap_or_default();
+    let words = match (command.get_name(), arg.get_id().as_str()) {
+        _ if !choices.is_empty() => choices.iter().map(PossibleValue::get_name).collect(),
+        _ if arg.is_positional() || placeholder.contains("FILE") || placeholder == "DIR" => {
+            return vec![FILES];
+        }
+        (_, "format") => formats.extensions().collect(),
+        ("groups", "to") => [&["earliest", "latest"][..], &TIMES].concat(),
+        (_, "from" | "to") if placeholder.contains("TIME") => TIMES.into(),
+        _ => Vec::new(),
+    };
+    words.into_iter().map(str::to_owned).collect()
 }

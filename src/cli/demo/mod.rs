@@ -3,6 +3,7 @@
 mod sample;
 mod tour;
 
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use super::args::DemoArgs;
@@ -59,16 +60,45 @@ fn mount(sample: &Sample) -> anyhow::Result<Mounted> {
     Ok(signals.hold_during(|| mount::mount(fs, &plan))?)
 }
 
-/// The welcome text, with commands that the user can copy.
+/// Returns the lines to paste into another terminal. They fit 80 x 24, and have no comments, which zsh would take for arguments.
 fn welcome(sample: &Sample) -> String {
-    let mountpoint = sample.mountpoint.display();
-    let mut text = format!(
-        "A tea shop's Kafka data, from a real broker, is mounted on {mountpoint}\n\n\
-         In another terminal:\n\n  cd {mountpoint}\n"
-    );
-    for step in tour::STEPS {
-        text.push_str(&format!("  {:56} # {}\n", step.mounted, step.about));
-    }
-    text.push_str("\nPress Ctrl-C here to unmount and delete the sample data.\n");
-    text
+    let quoted = |path: &Path| {
+        let text = path.to_string_lossy();
+        shlex::try_quote(&text).unwrap_or_default().into_owned()
+    };
+    let export =
+        directory_to_add().map(|directory| format!("  export PATH={}:\"$PATH\"\n", quoted(&directory)));
+    format!(
+        "\
+A tea shop's Kafka data is mounted on this directory. In another terminal:
+
+  cd {}
+{}
+Each topic is a directory, and any program can read it:
+
+  ls . orders/0
+  tail -n 3 orders/0/log
+  grep -c payment-failed orders/*/log
+  cat orders/by-key/order-4711.txt
+  tail -n 2 sensors/0@decoded/log
+
+The commands of topicfs need no mount:
+
+  topicfs tail -n 1 --pretty ../data shipments
+  topicfs grep order-5511 ../data
+  topicfs groups --summary ../data
+
+Press Ctrl-C here to unmount and delete the sample data.
+",
+        quoted(&sample.mountpoint),
+        export.unwrap_or_default()
+    )
+}
+
+/// Returns the directory of this program, unless a shell finds the program already. After `cargo run`, it doesn't.
+fn directory_to_add() -> Option<PathBuf> {
+    let program = std::env::current_exe().ok()?;
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let found = std::env::split_paths(&path).find_map(|one| one.join("topicfs").canonicalize().ok());
+    program.parent().filter(|_| found.as_ref() != Some(&program)).map(Path::to_owned)
 }

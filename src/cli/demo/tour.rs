@@ -19,16 +19,16 @@ pub(super) enum TourLocation<'a> {
 }
 
 /// A command of the tour.
-pub(super) struct Step {
+struct Step {
     /// What the command shows.
-    pub(super) about: &'static str,
+    about: &'static str,
     /// The command for a mount.
-    pub(super) mounted: &'static str,
+    mounted: &'static str,
     /// The command for a machine that can't mount.
     unmounted: &'static str,
 }
 
-pub(super) const STEPS: &[Step] = &[
+const STEPS: &[Step] = &[
     Step { about: "every topic is a directory", mounted: "ls", unmounted: "topicfs ls data" },
     Step {
         about: "every partition is one too",

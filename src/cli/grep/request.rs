@@ -4,11 +4,9 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use clap::ColorChoice;
 use sha2::{Digest as _, Sha256};
 
 use crate::cli::args::{GrepArgs, RecordPart};
-use crate::cli::messages::has_colours;
 use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::jobs::bookmark::Purpose;
@@ -152,9 +150,5 @@ fn output(args: &GrepArgs, formats: &Formats) -> anyhow::Result<Output> {
 }
 
 pub(super) fn lines(args: &GrepArgs) -> Lines {
-    let has_colours = match args.color {
-        ColorChoice::Auto => has_colours(),
-        choice => choice == ColorChoice::Always,
-    };
-    Lines { has_colours, only_matching: args.only_matching }
+    Lines { has_colours: args.print.has_colours(), only_matching: args.only_matching }
 }

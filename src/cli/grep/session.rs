@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 
 use super::printer::Printer;
 use super::report::{self, Report};
-use super::request::{self, Request};
+use super::request::Request;
 use crate::cli::local_time;
-use crate::cli::pretty::{self, Look};
+use crate::cli::pretty;
 use crate::fs::mounted::Fs;
 use crate::jobs::bookmark::{Bookmark, Step};
 use crate::log::LogError;
@@ -81,7 +81,7 @@ impl<'a> Session<'a> {
         let printer = Printer::new(request.args, &request.search);
         let print = &request.args.print;
         let bounds = request.bounds.clone().with_groups(fs.opened())?;
-        let out = Look::of(print).coloured_output(fs.opened(), request::lines(request.args));
+        let out = print.output(fs.opened());
         let bookmark = print.open_bookmark(fs, &request.search.query.condition, request.purpose())?;
         Ok(Self {
             fs,

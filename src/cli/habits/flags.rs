@@ -124,7 +124,7 @@ impl Line {
             Effect::Partition => self.partitions.extend(fill("$0").split(',').map(str::to_owned)),
             Effect::Input(program) => self.input = vec![program.to_owned(), fill("$0")],
             Effect::Output => self.output = Some(fill("$0")),
-            Effect::Advice(advice) => self.advice = Some(advice),
+            Effect::Advice(advice) => self.advice = Some(advice.to_owned()),
         }
     }
 }

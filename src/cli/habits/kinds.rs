@@ -8,6 +8,8 @@ use clap::Command;
 
 use crate::format::names::{Kind, PartitionDir};
 use crate::log::source::spec::CLUSTER_SCHEME;
+use crate::mount::FS_TYPE;
+use crate::mount::mountinfo::Mounts;
 
 /// The ids of the positional arguments that take a place.
 const PLACE_IDS: [&str; 7] = ["source", "sources", "destination", "mountpoint", "a", "b", "second"];
@@ -62,6 +64,13 @@ pub(super) fn split(word: &str) -> Option<[String; 2]> {
         false => !Path::new(word).exists() && has_topic(source, path.split('/').next().unwrap_or_default()),
     };
     halves.find(is_split).map(|(source, path)| [source.to_owned(), path.to_owned()])
+}
+
+/// Advises a user who has named a path in a mount as the source. The mount's options may change the answer, so no line is offered.
+pub(super) fn advice_in_mount(word: &str) -> Option<String> {
+    let (mounts, path) = (Mounts::read().ok()?, Path::new(word).canonicalize().ok()?);
+    let mount = mounts.containing(&path).filter(|mount| mount.fs_type == FS_TYPE)?;
+    Some(format!("commands take no mount, but its source: {}", mount.source))
 }
 
 fn has_topic(directory: &str, topic: &str) -> bool {

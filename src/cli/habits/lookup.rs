@@ -8,10 +8,10 @@ use clap::{Arg, Command};
 
 use super::kinds::is_place;
 use super::words::{are_akin, misspelled, stems, synonyms};
-use crate::cli::args::brief::{
+use crate::cli::args::overview::JOBS;
+use crate::cli::args::parts::{
     examples, is_own, is_spelled, operands, spelling, summary, visible_flags, with_value,
 };
-use crate::cli::args::overview::JOBS;
 use crate::config;
 
 /// The flags and options that write or delete data, or that skip the question before it.

@@ -35,7 +35,7 @@ pub(super) struct Guess {
     /// A valid line without these flags, in backquotes. `None` if the user has typed just that, or if there is none.
     pub(super) line: Option<String>,
     /// Stands in place of a line if none does the same.
-    advice: Option<&'static str>,
+    advice: Option<String>,
 }
 
 /// A command of topicfs while it is put together.
@@ -60,7 +60,7 @@ struct Line {
     is_foreign: bool,
     /// Whether the line differs from the user's.
     is_changed: bool,
-    advice: Option<&'static str>,
+    advice: Option<String>,
 }
 
 impl Guess {
@@ -84,7 +84,7 @@ impl Guess {
     /// Returns what to do instead, unless the line has an unknown flag.
     pub(super) fn advice(&self) -> Option<String> {
         let line = self.line.as_ref().filter(|_| self.unknown.is_empty());
-        self.advice.map(str::to_owned).or(line.map(|line| format!("try {line}")))
+        self.advice.clone().or(line.map(|line| format!("try {line}")))
     }
 }
 

@@ -6,20 +6,20 @@ use super::Line;
 use super::kinds::{self, is_place};
 use super::lookup::{CHANGING, REPAIRS};
 use super::table::LOOKING_VERBS;
+use crate::cli::args::parts::operands;
+use crate::config::has_default_source;
 use crate::inspect::verify::is_single_file;
 use crate::opened::hints::respelled;
 
 /// Stands for the source if the user has named none.
 const ANY_CLUSTER: &str = "kafka://HOST:PORT";
+/// These commands take paths in a mount, or explain the mistake themselves.
+const MOUNT_READERS: [&str; 4] = ["manifest", "mount", "umount", "verify"];
 
 impl Line {
     /// Recognises the operands by their kind, and puts them in the command's order. Returns the position of the source.
     pub(super) fn arrange(&mut self, ours: &clap::Command) -> usize {
-        let slots = if self.command == "grep" && self.has_flag(&["-e", "-f", "--regexp", "--file"]) {
-            vec![0]
-        } else {
-            kinds::slots(ours)
-        };
+        let slots = if self.has_pattern_flag() { vec![0] } else { kinds::slots(ours) };
         let Some(&first_slot) = slots.first() else { return 0 };
         let typed = self.operands.clone();
         self.take_verb(ours);
@@ -30,9 +30,7 @@ impl Line {
             self.operands.insert(0, String::new());
         }
         self.operands.append(&mut self.names);
-        let lacks_source = self.is_foreign
-            && !self.operands.iter().any(|word| is_place(word) || kinds::split(word).is_some());
-        if let Some(source) = self.source.take().or(lacks_source.then(|| ANY_CLUSTER.to_owned())) {
+        if let Some(source) = self.source.take().or_else(|| self.omitted_source(ours)) {
             self.operands.insert(first_slot.min(self.operands.len()), source);
         }
         let parts = |word: &String| kinds::split(word).map_or_else(|| vec![word.clone()], Vec::from);
@@ -53,7 +51,28 @@ impl Line {
         if self.command == "groups" {
             self.put_partitions_into_topic();
         }
+        if !MOUNT_READERS.contains(&self.command.as_str()) {
+            let in_mount = || kinds::advice_in_mount(self.operands.get(first_slot)?);
+            self.advice = self.advice.take().or_else(in_mount);
+        }
         first_slot
+    }
+
+    /// A line of ours lacks its source only if it has too few operands. Otherwise the source may be mistyped.
+    fn omitted_source(&self, ours: &clap::Command) -> Option<String> {
+        if self.operands.iter().any(|word| is_place(word) || kinds::split(word).is_some()) {
+            return None;
+        }
+        let needed = operands(ours).split(' ').filter(|name| !name.starts_with('[')).count();
+        let is_short = self.operands.len() + usize::from(self.has_pattern_flag()) < needed;
+        match (self.is_foreign || is_short) && has_default_source() {
+            true => Some("@".to_owned()),
+            false => self.is_foreign.then(|| ANY_CLUSTER.to_owned()),
+        }
+    }
+
+    fn has_pattern_flag(&self) -> bool {
+        self.command == "grep" && self.has_flag(&["-e", "-f", "--regexp", "--file"])
     }
 
     fn has_flag(&self, names: &[&str]) -> bool {
@@ -106,6 +125,9 @@ impl Line {
                 self.output = self.operands.pop();
                 "cat".clone_into(&mut self.command);
             }
+            ("restore", [_, run, ..]) if run == "latest" => {
+                self.advice = Some("a restore takes the newest run by default, so leave out `latest`".into());
+            }
             ("verify", all) if all.iter().any(|word| is_place(word)) => {
                 let topics =
                     self.operands.extract_if(.., |word| !is_place(word) && !Path::new(word).exists());
@@ -126,8 +148,9 @@ impl Line {
         let [(old_topic, old_partition), (new_topic, new_partition)] =
             [old, new].map(|name| name.split_once('/').unwrap_or((name, "")));
         if old_partition != new_partition {
-            self.advice =
-                Some("diff compares partitions with the same number; --rename OLD=NEW compares two topics");
+            self.advice = Some(
+                "diff compares partitions with the same number; --rename OLD=NEW compares two topics".into(),
+            );
         } else if old_topic != new_topic {
             self.flags.push(vec!["--rename".to_owned(), format!("{old_topic}={new_topic}")]);
         }

@@ -117,6 +117,7 @@ pub(super) const HABITS: &[Habit] = &[
     (PRINT, "-f -F --follow", NO_VALUE, Command("tail", "-f")),
     (PRINT, "-K --separator", ANY, Flags(r"--format %k${0}%s\n")),
     (READ, "--print-keys --print-key --print-headers --print-timestamps --print-partitions --print-schema --print-all", NO_VALUE, Flags("--json")),
+    (PRINT, "--header", NO_VALUE, Advice(r#"--pretty and --json show headers, and --where '.headers.NAME == "VALUE"' filters by one"#)),
     (READ, "--property --formatter-property", r"print\..*", Flags("--json")),
     (READ, "-s", "(key=|value=)?avro", Flags("--decoded")),
     (READ, "--use-schema-registry", NO_VALUE, Flags("--decoded")),
@@ -134,7 +135,7 @@ pub(super) const HABITS: &[Habit] = &[
     ("append", "-v --value", ANY, Input("echo")),
     ("append", "-l -f --file", ANY, Name),
     ("append", "--null-value", NO_VALUE, Flags("--tombstone")),
-    ("append", "--null", NO_VALUE, Advice("--input nul reads values that end with a NUL byte")),
+    ("append", "--null", NO_VALUE, Advice("--tombstone appends a null value, and --input nul reads values that end with a NUL byte")),
     ("append", "-Z", NO_VALUE, Advice("`topicfs append --tombstone --key KEY SOURCE TOPIC` deletes a key")),
     ("append", "--input-format --json", NO_VALUE, Advice("--input json takes values, and --input jsonl whole records")),
 

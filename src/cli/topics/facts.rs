@@ -12,7 +12,7 @@ use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
 use crate::opened::options::topic_options::TopicChoices;
-use crate::units::PartitionId;
+use crate::units::{Offset, PartitionId};
 use crate::view::reports::configs::ConfigSource;
 use crate::view::reports::overview::PartitionRow;
 
@@ -55,6 +55,9 @@ pub(super) struct PartitionFacts {
     pub(super) replication: Option<Replication>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) unreadable: Option<String>,
+    /// Whether a checkpoint on the disk shows that the cleaner has worked on it.
+    #[serde(skip)]
+    pub(super) is_cleaned: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -154,6 +157,7 @@ fn of_partition(fs: &Fs, partition: &Partition, replication: Option<Replication>
             .unreadable
             .or((records.is_none() && replication.is_some()).then(|| silence.to_owned())),
         replication,
+        is_cleaned: row.start_offset.is_some_and(|start| partition.cleaned_below() > Some(Offset(start))),
     }
 }
 

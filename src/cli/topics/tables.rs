@@ -15,7 +15,8 @@ const MAX_NAMED: usize = 5;
 
 pub(super) fn topics(topics: &[TopicFacts]) -> String {
     let row = |topic: &TopicFacts| {
-        let is_compacted = topic.policy.as_ref().is_some_and(|policy| policy.contains("compact"));
+        let is_compacted = topic.policy.as_ref().is_some_and(|policy| policy.contains("compact"))
+            || topic.by_partition.iter().any(|one| one.is_cleaned);
         let at_most = |records| format!("{}{records}", if is_compacted && records > 0 { "<=" } else { "" });
         let notes = [("offline", &topic.offline), ("under-replicated", &topic.under_replicated)];
         let mut notes: Vec<_> =
@@ -85,7 +86,7 @@ fn age(timestamp: Option<i64>) -> String {
     }))
 }
 
-/// Returns the limits by time and by the size of a partition, as in `7d0h,1.0G`.
+/// Returns the limits by time and by the size of a partition, as in `7d,1.0G`.
 fn retention(topic: &TopicFacts) -> Option<String> {
     if topic.policy.as_ref().is_some_and(|policy| !policy.contains("delete")) {
         return Some("forever".to_owned());

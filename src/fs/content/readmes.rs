@@ -83,7 +83,8 @@ In a partition:
 Files of records have these extensions. They all work by name, even where ls does not show them:
   none, .txt            values, one per line
   .jsonl                JSON objects with key, value, headers, offset and time
-  .tsv  .csv            offset, timestamp, key, value; .csv has a header line
+  .tsv                  offset, timestamp, key, value
+  .csv                  partition, offset, timestamp, key, value, below a header line
   .log                  whole batches: a valid segment
   .dump                 the output of kafka-dump-log --print-data-log
 

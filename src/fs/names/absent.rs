@@ -40,8 +40,11 @@ impl Fs {
             }
             (Node::Of(key, Item::ByOffset | Item::Offsets), name) => {
                 if let Err(group) = with_groups_replaced(name, |group| Err(group.to_owned())) {
+                    let is_format = |text| ["json", "key"].contains(&text) || call.formats().of_extension(text).is_some();
+                    let has_dot = name.split("..").any(|end| end.split_once('.').is_some_and(|(_, rest)| !is_format(rest)));
+                    let advice = if has_dot { "; write a dot in a group's name as %2E" } else { "" };
                     return Some(format!(
-                        "the group {group} has no commit for this partition, or no record is at that offset"
+                        "the group {group} has no commit for this partition, or no record is at that offset{advice}"
                     ));
                 }
                 let ByOffset::Record(OffsetExpr::At(offset), _) = ByOffset::parse(name, call.formats())?

@@ -220,7 +220,7 @@ impl<'a> Restore<'a> {
     }
 
     /// A record may be older or much newer than its schema, so the registry's topic is restored whole.
-    fn period_of(&self, topic: &str) -> [Option<Timestamp>; 2] {
+    pub(super) fn period_of(&self, topic: &str) -> [Option<Timestamp>; 2] {
         [self.request.from, self.request.to]
             .map(|time| time.filter(|_| topic != self.source.options.schemas_topic))
     }

@@ -12,6 +12,7 @@ use anyhow::bail;
 
 use super::plan::{Remarks, Restore, TopicPlan};
 use crate::decode::UsedIds;
+use crate::jobs::cleanup::Cleanup;
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::LogError;
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
@@ -68,7 +69,15 @@ impl Restore<'_> {
     ) -> anyhow::Result<Vec<Lane>> {
         let mut owners = Vec::new();
         let mut wanted = Vec::new();
-        for (index, TopicPlan { source, .. }) in topics.iter().enumerate() {
+        for (index, TopicPlan { source, description, .. }) in topics.iter().enumerate() {
+            if self.period_of(&source.topic)[0].is_some()
+                && Cleanup::of(description).is_some_and(|cleanup| cleanup.compacts)
+            {
+                let name = &source.topic;
+                self.observer.warn(format!(
+                    "{name} is compacted, so --from leaves out the keys that were last written earlier"
+                ));
+            }
             remarks.faults.extend(
                 source.gaps().iter().filter(|gap| source.status_of(gap) > 0).map(ToString::to_string),
             );

@@ -4,7 +4,7 @@
 //! before the newest time that it has read, so rare hits don't wait for the end of the log.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::io;
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use super::lanes::Section;
 use super::rendering::{BEFORE_ALL, Hit, SMALL_TURN_BYTES, TurnOutput, max_turn_bytes, turn_bytes};
 use crate::jobs::bookmark::Step;
 use crate::threads::sys::prefetch;
-use crate::units::Timestamp;
+use crate::units::{Offset, Timestamp};
 use crate::view::caches::spool::Spool;
 
 const WRITE_BYTES: usize = 256 << 10;
@@ -33,6 +33,8 @@ pub(super) struct Merge<'a> {
     /// Has each lane that is open or has turns. Ranks only rise, so an outdated one is corrected when it comes first.
     ranks: BinaryHeap<Reverse<Rank>>,
     output: MergedOutput<'a>,
+    /// The last record of each file that has reached its limit.
+    last_records: HashMap<usize, (Rank, Offset)>,
 }
 
 struct LaneQueue {
@@ -42,6 +44,8 @@ struct LaneQueue {
     written: usize,
     /// The newest time in the turns that are written.
     newest: Timestamp,
+    /// The first record on which the filter has failed.
+    first_failure: Option<(Rank, Offset)>,
     /// Whether the other lanes wait for further turns of this one.
     is_open: bool,
     /// Whether its file ends after its last turn.
@@ -70,7 +74,7 @@ impl<'a> Merge<'a> {
     pub(super) fn new(sink: Sink<'a>) -> Self {
         let output =
             MergedOutput { sink, files: Vec::new(), records: 0, begun_files: 0, file: 0, buffer: Vec::new() };
-        Self { queues: Vec::new(), ranks: BinaryHeap::new(), output }
+        Self { queues: Vec::new(), ranks: BinaryHeap::new(), output, last_records: HashMap::new() }
     }
 
     pub(super) fn add_file(&mut self, file: OutputFile) {
@@ -87,12 +91,21 @@ impl<'a> Merge<'a> {
         self.output.files[self.queues[lane].section.file].limit == 0
     }
 
+    /// Whether a failure of the filter in this lane may have changed the output. One after the file's last record has not.
+    pub(super) fn counts_failures(&self, lane: usize) -> bool {
+        let LaneQueue { section, first_failure, .. } = &self.queues[lane];
+        self.last_records
+            .get(&section.file)
+            .is_none_or(|last| first_failure.is_some_and(|first| first < *last))
+    }
+
     pub(super) fn add_lane(&mut self, section: Section) {
         self.queues.push(LaneQueue {
             section,
             turns: VecDeque::new(),
             written: 0,
             newest: BEFORE_ALL,
+            first_failure: None,
             is_open: false,
             ends_file: false,
             is_ranked: false,
@@ -134,8 +147,13 @@ impl<'a> Merge<'a> {
 
     pub(super) fn add(&mut self, lane: usize, mut rendered: TurnOutput, step: Step) {
         rendered.shrink_if_short();
-        self.queues[lane].bytes += rendered.memory_bytes();
-        self.queues[lane].turns.push_back((rendered, step));
+        let queue = &mut self.queues[lane];
+        if let Some((time, offset)) = rendered.first_failure {
+            let earlier = queue.turns.iter().map(|(turn, _)| turn.newest).fold(queue.newest, Timestamp::max);
+            queue.first_failure.get_or_insert(((queue.section, time.max(earlier), lane), offset));
+        }
+        queue.bytes += rendered.memory_bytes();
+        queue.turns.push_back((rendered, step));
         self.rank(lane);
     }
 
@@ -157,9 +175,15 @@ impl<'a> Merge<'a> {
                 break;
             }
             let second = self.ranks.peek().map(|second| second.0);
+            let (newest, room) = (queue.newest, self.output.files[section.file].limit);
             if let Some((rendered, hits)) =
                 queue.take_run(|time| second.is_none_or(|second| (section, time, lane) < second))
             {
+                if (1..=hits.len() as u64).contains(&room) {
+                    let last = rendered.hits[hits.start + room as usize - 1];
+                    let rank = (section, last.time.max(newest), lane);
+                    self.last_records.insert(section.file, (rank, last.offset));
+                }
                 bytes += self.output.push(section.file, rendered, hits)?;
                 continue;
             }

@@ -63,6 +63,8 @@ pub(super) struct TurnOutput {
     pub(super) records: u64,
     pub(super) newest: Timestamp,
     pub(super) first_time: Option<Timestamp>,
+    /// The first record on which the filter has failed, with its time as a [`Hit`] would have it.
+    pub(super) first_failure: Option<(Timestamp, Offset)>,
     /// The markers, and the transactional batches that were not hidden. Only a split that trusts transaction indexes has them.
     pub(super) transactions: Vec<TxnEvent>,
     /// Has lent its memory to `text`. Memory that was just written out is still in the processor's cache.
@@ -136,6 +138,7 @@ impl Work for RenderWork<'_> {
             records: 0,
             newest: BEFORE_ALL,
             first_time: None,
+            first_failure: None,
             transactions: Vec::new(),
             unfinished: None,
             turn_bytes: turn_bytes(lanes),
@@ -276,6 +279,8 @@ impl RenderWork<'_> {
                     None => out.text.push_record(renderer, format, &record)?,
                 }
                 out.hits.push(Hit { time: out.newest, offset: record.offset, text_end: out.text.len() });
+            } else if chooser.has_failed {
+                out.first_failure.get_or_insert((out.newest, record.offset));
             }
         }
         Ok(())

@@ -124,6 +124,12 @@ pub(crate) fn run(
     let endless = session.catch_up(pieces)?;
     following::follow(opened, &work, endless, &mut session)?;
     session.write_due()?;
+    if request.limit < u64::MAX {
+        let lanes = work.lanes.read();
+        let counted = (0..lanes.len()).filter(|lane| session.merge.counts_failures(*lane));
+        let counted = HashSet::<_>::from_iter(counted.map(|lane| &lanes[lane].records.view.partition.name));
+        condition.retain_failures(|partition| counted.contains(partition));
+    }
     session.verdict.faults.flush();
     session.bookmark.as_mut().map(Bookmark::save).transpose()?;
     Ok(Outcome { records: session.merge.records(), is_whole: session.verdict.faults.finish() })

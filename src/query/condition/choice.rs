@@ -12,7 +12,8 @@ use super::program::Program;
 use super::syntax::FilterError;
 use super::variables::Variable;
 use crate::decode::{
-    Effect, KeyTexts, Part, SchemaId, Schemas as _, is_gzip, may_be_envelope, payload_of_envelope,
+    Effect, KeyTexts, Part, SchemaId, Schemas as _, is_gzip, is_key_with_window, may_be_envelope,
+    payload_of_envelope,
 };
 use crate::format::record::Record;
 use crate::units::printable::counted;
@@ -34,6 +35,8 @@ pub(crate) struct Condition {
     variables: Vec<Variable>,
     /// The first topic with a value that was judged without unpacking it.
     gzip_topic: OnceLock<String>,
+    /// The first topic that has the key with a window of Kafka Streams behind it.
+    windowed_topic: OnceLock<String>,
     missing_schemas: MissingSchemas,
     failures: Mutex<BTreeMap<TopicPartition, Failures>>,
     told: Mutex<Vec<String>>,
@@ -66,6 +69,8 @@ pub(crate) struct Chooser<'a> {
     /// The payloads of Kafka Connect's envelope that the wanted key stands for. Set at the first envelope.
     payloads: Option<KeyTexts>,
     scratch: Vec<u8>,
+    /// Whether the filter has failed on any record so far.
+    pub(crate) has_failed: bool,
 }
 
 impl Condition {
@@ -112,6 +117,7 @@ impl Condition {
             key_texts: None,
             payloads: None,
             scratch: Vec::new(),
+            has_failed: false,
         }
     }
 
@@ -177,6 +183,11 @@ impl Condition {
         ))
     }
 
+    /// Forgets the failures in the partitions in which they don't count.
+    pub(crate) fn retain_failures(&self, counts: impl Fn(&TopicPartition) -> bool) {
+        self.failures.lock().retain(|partition, _| counts(partition));
+    }
+
     /// Calls `tell` with the failures and the likely mistakes of the filter that no earlier call has told.
     pub(crate) fn tell_news(&self, tell: impl FnMut(&String)) {
         let mut told = self.told.lock();
@@ -188,7 +199,14 @@ impl Condition {
         let gzip = self.gzip_topic.get().map(|topic| {
             format!("{topic}: some values are compressed with gzip, and their content is not searched; -o value=gzip unpacks them")
         });
-        let before = std::mem::replace(&mut *told, hints.chain(gzip).chain(self.failure()).collect());
+        let windows = self.windowed_topic.get().map(|topic| {
+            format!(
+                "{topic}: --key leaves out the records that have a window of Kafka Streams behind this key; \
+                 --where '.key.key? == \"KEY\"' chooses those"
+            )
+        });
+        let all = hints.chain(gzip).chain(windows).chain(self.failure());
+        let before = std::mem::replace(&mut *told, all.collect());
         told.iter().filter(|text| !before.contains(text)).for_each(tell);
     }
 
@@ -228,6 +246,9 @@ impl Chooser<'_> {
     #[inline]
     pub(in crate::query) fn has_key(&mut self, record: &Record<'_>) -> bool {
         self.condition.key().is_none_or(|key| {
+            if record.key.is_some_and(|stored| is_key_with_window(stored, key)) {
+                self.condition.windowed_topic.get_or_init(|| self.renderer.name.topic.clone());
+            }
             record.key == Some(key)
                 || self.stores_number(record, key)
                 || self.shows_key(record, key)
@@ -248,6 +269,7 @@ impl Chooser<'_> {
             self.condition.note_gzip(self.renderer);
         }
         let passes = input.of(record, &mut self.scratch).and_then(|input| program.passes(input));
+        self.has_failed |= passes.is_err();
         passes
             .inspect_err(|cause| self.condition.add_failure(&self.renderer.name, record.offset, cause))
             .unwrap_or(false)

@@ -8,12 +8,12 @@ use super::fields::Needed;
 use super::parsing;
 use super::program::Program;
 use crate::decode::headers::number_in;
-use crate::decode::{FieldDecoder, FieldPath, FieldUse, Part, Purpose, may_have_convention};
+use crate::decode::{Decoded, FieldDecoder, FieldPath, FieldUse, Part, Purpose, may_have_convention};
 use crate::format::record::{Header, Record};
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::renderer::Renderer;
 
-const MEMBERS: [(&str, Member); 10] = [
+const MEMBERS: [(&str, Member); 14] = [
     ("topic", Member::Topic),
     ("partition", Member::Partition),
     ("offset", Member::Offset),
@@ -23,6 +23,10 @@ const MEMBERS: [(&str, Member); 10] = [
     ("headers", Member::Headers),
     ("key_json", Member::Json(Part::Key)),
     ("value_json", Member::Json(Part::Value)),
+    ("key_schema", Member::Schema(Part::Key)),
+    ("value_schema", Member::Schema(Part::Value)),
+    ("key_message", Member::Message(Part::Key)),
+    ("value_message", Member::Message(Part::Value)),
     ("header_pairs", Member::HeaderPairs),
 ];
 
@@ -36,6 +40,9 @@ enum Member {
     Headers,
     /// Like `Content`, but null in place of a text.
     Json(Part),
+    Schema(Part),
+    /// The type of a Protobuf message.
+    Message(Part),
     HeaderPairs,
 }
 
@@ -48,15 +55,17 @@ pub(super) struct Input<'a> {
 
 /// Whether a filter may read the key, or the value.
 pub(super) fn reads(program: &Program, part: Part) -> bool {
-    members_for(program).any(|(_, member, _)| [Member::Content(part), Member::Json(part)].contains(&member))
+    let of_part = [Member::Content(part), Member::Json(part), Member::Schema(part), Member::Message(part)];
+    members_for(program).any(|(_, member, _)| of_part.contains(&member))
 }
 
-/// The second forms of members exist only if the filter spells their names. Otherwise `..` would find each value twice.
+/// The schemas and the second forms of members exist only if the filter spells their names. Otherwise `..` would find each value twice.
 fn members_for(program: &Program) -> impl Iterator<Item = (&'static str, Member, &Needed)> {
     let needed =
         MEMBERS.into_iter().filter_map(|(name, member)| Some((name, member, program.needed.member(name)?)));
     needed.filter(|(name, member, _)| {
-        !matches!(member, Member::Json(_) | Member::HeaderPairs) || program.text.contains(name)
+        !matches!(member, Member::Json(_) | Member::Schema(_) | Member::Message(_) | Member::HeaderPairs)
+            || program.text.contains(name)
     })
 }
 
@@ -100,6 +109,15 @@ impl<'a> Input<'a> {
                     let json = self.decoded(record, part, scratch)?.or(part.of(record));
                     json.and_then(|json| parsed(json, needed)).transpose()?.unwrap_or_default()
                 }
+                Member::Schema(part) => {
+                    let mut json = Vec::new();
+                    self.origin(record, part, scratch)?.schema.inspect(|name| name.push_json(&mut json));
+                    parsed(&json, needed).transpose()?.unwrap_or_default()
+                }
+                Member::Message(part) => {
+                    let message = self.origin(record, part, scratch)?.message;
+                    message.map(|message| text(message.full_name().as_bytes())).unwrap_or_default()
+                }
                 Member::Headers => {
                     let is_needed = |header: &Header<'_>| needed.member(&lossy(header.name)).is_some();
                     Val::obj(
@@ -138,6 +156,17 @@ impl<'a> Input<'a> {
             part == Part::Value || encoding == Encoding::Json || matches!(bytes.first(), Some(b'{' | b'['));
         let json = self.decoded(record, part, scratch)?.or(may_be_json.then_some(bytes));
         json.and_then(|json| parsed(json, needed)).unwrap_or_else(|| Ok(text(bytes)))
+    }
+
+    /// Returns the schema and the type that `.jsonl` shows for a key or value.
+    fn origin(&self, record: &Record<'_>, part: Part, scratch: &mut Vec<u8>) -> Result<Decoded<'a>, String> {
+        let Some(decoder) = self.renderer.schema_decoder().filter(|_| self.renderer.may_decode(record))
+        else {
+            return Ok(Decoded::default());
+        };
+        decoder.prepare_for(record, part).map_err(|error| error.to_string())?;
+        scratch.clear();
+        Ok(self.renderer.decode(record, part, scratch).unwrap_or_default())
     }
 
     fn decoded<'s>(

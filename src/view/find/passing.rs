@@ -244,7 +244,12 @@ impl Passing {
             *left = rest;
             if let Some(found) = search.scan(snapshot, &segment, from..end)? {
                 stop = found;
-                self.view.problems.note_unsearched(partition, search.period, found..end);
+                self.view.problems.note_unsearched(
+                    partition,
+                    &self.view.shared.warnings,
+                    search.period,
+                    found..end,
+                );
             }
         }
         walk.map = Some((self.map_from(snapshot, &segment, from)?, stop));

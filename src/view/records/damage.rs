@@ -77,6 +77,7 @@ impl Problems {
     pub(in crate::view) fn note_unsearched(
         &self,
         partition: &Partition,
+        warnings: &Warnings,
         period: Period,
         offsets: Range<Offset>,
     ) {
@@ -91,7 +92,12 @@ impl Problems {
         let note = Problem::of_file(partition.origin.path(), Kind::Unread, cause).about(offsets.start);
         let mut unsearched = self.unsearched.lock();
         if !unsearched.contains(&note) {
-            tracing::warn!("{}: {}", note.file.display(), note.cause);
+            // The warning names only the topic, so that it is given once for a thousand partitions.
+            let text = format!(
+                "{}: the later offsets were not searched for late records from {from} to {to}; -o by_time=exact reads them",
+                partition.name.topic
+            );
+            warnings.once(text, |text| tracing::warn!("{text}"));
             unsearched.truncate(KEPT_PERIODS - 1);
             unsearched.push_front(note);
         }

@@ -85,11 +85,11 @@ struct CountInfo {
     batches: Option<u64>,
     control_batches: Option<u64>,
     aborted_transactions: Option<u64>,
-    codecs: Vec<CodecInfo>,
-    message_formats: Vec<MessageFormat>,
-    batch_epochs: Vec<Epoch>,
+    codecs: Option<Vec<CodecInfo>>,
+    message_formats: Option<Vec<MessageFormat>>,
+    batch_epochs: Option<Vec<Epoch>>,
     producers: Option<usize>,
-    last_producers: Vec<Producer>,
+    last_producers: Option<Vec<Producer>>,
 }
 
 /// A transaction that has no marker yet.
@@ -286,11 +286,11 @@ fn count_info(measured: &Measured) -> CountInfo {
         batches: count(summary.batches),
         control_batches: count(summary.control_batches),
         aborted_transactions: count(replay(measured).aborted_count()),
-        codecs: codecs(summary),
-        message_formats: message_formats(summary),
-        batch_epochs: summary.epochs.iter().map(epoch).collect(),
+        codecs: is_counted.then(|| codecs(summary)),
+        message_formats: is_counted.then(|| message_formats(summary)),
+        batch_epochs: is_counted.then(|| summary.epochs.iter().map(epoch).collect()),
         producers: is_counted.then_some(summary.producers.len()),
-        last_producers: last_producers(summary),
+        last_producers: is_counted.then(|| last_producers(summary)),
     }
 }
 

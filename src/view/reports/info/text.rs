@@ -99,17 +99,19 @@ fn measured(info: &CountInfo, is_whole: bool) -> Vec<Row> {
         ("batches", batches.unwrap_or_else(unknown)),
         ("aborted transactions", count(info.aborted_transactions)),
     ];
-    rows.extend(info.codecs.iter().map(|codec| ("codec", self::codec(codec))));
-    for format in &info.message_formats {
+    rows.extend(info.codecs.iter().flatten().map(|codec| ("codec", self::codec(codec))));
+    for format in info.message_formats.iter().flatten() {
         rows.push(("message format", format!("magic {}: {} batches", format.magic, format.batches)));
     }
-    if !info.batch_epochs.is_empty() {
-        rows.push(("epochs of batches", epochs(&info.batch_epochs)));
+    if let Some(known) = info.batch_epochs.as_ref().filter(|known| !known.is_empty()) {
+        rows.push(("epochs of batches", epochs(known)));
     }
     // The producers at the end of a log matter most, so a part without any proves nothing.
     let producers = info.producers.filter(|producers| is_whole || *producers > 0);
     rows.push(("producers", count(producers.map(|producers| producers as u64))));
-    rows.extend(info.last_producers.iter().take(MAX_SHOWN).map(|last| ("producer", producer(last))));
+    rows.extend(
+        info.last_producers.iter().flatten().take(MAX_SHOWN).map(|last| ("producer", producer(last))),
+    );
     rows
 }
 
