@@ -152,18 +152,22 @@ fn a_corrupt_last_batch_gets_a_repair_after_any_shutdown() {
 #[test]
 #[ignore = "starts many programs"]
 fn a_broker_that_dies_during_the_check_does_not_hide_the_repair() {
+    if !has("strace") {
+        return;
+    }
     let script = r#"overwrite $B/$S1.log 100; overwrite $B/$S2.log $(($(stat -c %s $B/$S2.log) - 9)); rm ?/.kafka_cleanshutdown
         python3 - <<'END'
-import fcntl, subprocess, time
-for step in range(100):
+import fcntl, os, subprocess, time
+slowly = f"strace -f -o /dev/null -P {os.getcwd()}/b/.lock -P {os.getcwd()}/a/.lock -e inject=openat:delay_enter=200000".split()
+for step in range(6):
     with open("a/.lock", "w") as a, open("b/.lock", "w") as b:
         for lock in a, b:
             fcntl.lockf(lock, fcntl.LOCK_EX)
-        verify = subprocess.Popen(["topicfs", "verify", "server.properties"], stdout=-1, stderr=-1, text=True)
-        time.sleep(step / 5000)
+        verify = subprocess.Popen([*slowly, "topicfs", "verify", "server.properties"], stdout=-1, stderr=-1, text=True)
+        time.sleep(step / 5)
     print(verify.communicate()[1].count("$ topicfs recover --repair"))
 END"#;
-    assert_eq!(run(NEWEST, script, ""), ["1"; 100]);
+    assert_eq!(run(NEWEST, script, ""), ["1"; 6]);
 }
 
 /// `pairs.py` states the law. With a broker, a case takes ten seconds.

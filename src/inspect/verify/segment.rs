@@ -61,7 +61,7 @@ pub(super) struct SegmentReport {
     pub(super) begins_damaged: bool,
     /// Whether there are such bytes after the last batch.
     pub(super) ends_damaged: bool,
-    /// Whether a problem says that the end of the segment is lost or damaged.
+    /// Whether a problem or a note says that the end of the segment is lost or damaged.
     pub(super) has_lost_end: bool,
     /// Whether the segment was deleted or replaced during its check.
     pub(super) is_gone: bool,
@@ -324,6 +324,8 @@ impl SegmentCheck<'_> {
                 let mut note = Problem::of_damage(&self.segment.path, damage, Kind::Remark);
                 note.cause
                     .push_str("; the broker may still be writing this batch, so verify again in a minute");
+                // If the broker dies now, a later look at the checkpoints would take this batch for missing segments.
+                self.report.has_lost_end = true;
                 return self.report.found.add(note);
             }
             // The broker is still writing the last batch.
