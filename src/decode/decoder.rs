@@ -279,7 +279,8 @@ impl SchemaDecoder {
         // A big-endian number or random bytes are no cause for a note, unless the user expects a schema.
         let is_doubtful = !id.is_probable()
             || id.kind == IdKind::Registry && part.of(record).map(<[u8]>::len) == Some(size_of::<i64>())
-            || matches!(id.kind, IdKind::Registry | IdKind::Global)
+            || part == Part::Value
+                && matches!(id.kind, IdKind::Registry | IdKind::Global)
                 && has_own_format(&self.schemas.topic, record);
         let name = self.name(id);
         let advice = || {

@@ -127,4 +127,4 @@ pub(crate) use typed::{Input, Notation, Outcome};
 pub(crate) use usage::{Sampler, Usage};
 pub(crate) use used::NamedIds;
 pub(crate) use warnings::{Concern, Warnings};
-pub(crate) use window::is_key_with_window;
+pub(crate) use window::{ends_in_window, is_key_with_window};

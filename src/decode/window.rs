@@ -26,6 +26,12 @@ pub(super) struct Window {
     sequence: Option<i32>,
 }
 
+/// Whether a key seems to end in a window.
+#[inline]
+pub(crate) fn ends_in_window(key: &[u8]) -> bool {
+    Window::splits(key).any(|(_, window)| window.is_usual())
+}
+
 /// Whether `stored` is `key` with a window behind it.
 #[inline]
 pub(crate) fn is_key_with_window(stored: &[u8], key: &[u8]) -> bool {

@@ -6,6 +6,7 @@ use super::{quiet, run, says};
 use crate::common::model::Numbers;
 use crate::common::sample;
 use crate::common::script::made_by;
+use crate::common::simulated::SimulatedCluster;
 use crate::common::size::scaled;
 
 #[test]
@@ -75,6 +76,17 @@ fn a_search_for_a_windowed_key_names_the_filter_that_finds_it() {
         assert_eq!(quiet(&home, r#"topicfs cat --where '.key.key? == "ann"' d t"#), "1\n");
         assert_eq!(quiet(&home, "topicfs cat --key an d t"), "");
     }
+}
+
+#[test]
+fn the_index_of_keys_does_not_hide_a_windowed_key() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let home = made_by(&format!(
+        "echo 1 | topicfs append -o key=hex -k 616e6e000001a0c4506f00 {} t",
+        cluster.spec()
+    ));
+    quiet(&home, &format!("topicfs cat --key other {} t", cluster.spec()));
+    says(&home, 0, &format!("topicfs cat --key ann {} t", cluster.spec()), "a window of Kafka Streams");
 }
 
 #[test]

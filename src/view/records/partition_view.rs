@@ -7,7 +7,8 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::decode::{PlainType, SchemaId, may_be_envelope, may_have_framed_key};
+use crate::decode::{PlainType, SchemaId, ends_in_window, may_be_envelope, may_have_framed_key};
+use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::keys::{KeyIndex, Keying, Misfits};
 use crate::log::partition::Partition;
@@ -100,7 +101,10 @@ impl PartitionView {
 
     /// The index of keys. Creates it if needed.
     pub(in crate::view) fn keys(&self) -> &KeyIndex {
-        let keying = Keying::Stored { may_be_framed: may_have_framed_key, may_be_envelope, misfits };
+        // `--key` has to see windowed keys too, or it could not warn that it leaves them out.
+        let may_be_framed =
+            |record: &Record<'_>| may_have_framed_key(record) || record.key.is_some_and(ends_in_window);
+        let keying = Keying::Stored { may_be_framed, may_be_envelope, misfits };
         self.keys.get_or_init(|| Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying)))
     }
 
