@@ -11,7 +11,7 @@
 #   KAFKA_LIB  a directory of Kafka's jars (default $XDG_CACHE_HOME/topicfs-benches/kafka-VERSION)
 #   EXTRA      more lines for server.properties
 #   HEAP       the JVM's heap (default 1g for the broker)
-# Needs a JDK 17 or later and, for the first time, Maven.
+# Needs JDK 25 and, for the first time, Maven.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 PORT=${PORT:-29392}

@@ -98,7 +98,7 @@ def running(*works: Work) -> Iterator[None]:
             thread.join()
 
 
-def keep_judging(ledger: Ledger, answers: "queue.SimpleQueue[Answer]", report: Report, stop: threading.Event) -> None:
+def keep_judging(ledger: Ledger, answers: queue.SimpleQueue[Answer], report: Report, stop: threading.Event) -> None:
     def judge_one(answer: Answer) -> None:
         wait_until("the ledger is complete", lambda: ledger.complete_until > answer.ended_at + DISK_LAG_S)
         with ledger.lock:

@@ -6,7 +6,7 @@
 
 library.py says what a fact is. The exceptions are in broken.txt and added.txt.
 `cargo-semver-checks` doesn't fit: it exempts hidden items, and compares no types.
-rustdoc's JSON is unstable. These scripts read that of Rust 1.95.
+rustdoc's JSON is unstable. These scripts read that of Rust 1.100.
 """
 
 import gc

@@ -35,7 +35,7 @@ class Question:
     most: int | None = None
 
     @staticmethod
-    def choose(numbers: random.Random) -> "Question":
+    def choose(numbers: random.Random) -> Question:
         topic = numbers.choice(list(Topic))
         partition = numbers.choice([*range(PARTITIONS), None])
         # As text, a tombstone is an empty line, which doesn't tell its record.

@@ -89,11 +89,11 @@ def _warn_unless_utc(bound: Bound | None) -> None:
 def _bound(bound: Bound | None) -> str | None:
     if isinstance(bound, datetime.timedelta):
         # People write an hour ago with either sign.
-        bound = datetime.datetime.now(datetime.timezone.utc) - abs(bound)
+        bound = datetime.datetime.now(datetime.UTC) - abs(bound)
     if isinstance(bound, datetime.datetime):
         # Adding to a local time would forget whether it is in the repeated hour at the end of summer time.
         if bound.utcoffset() is not None:
-            bound = bound.astimezone(datetime.timezone.utc)
+            bound = bound.astimezone(datetime.UTC)
         # Timestamps are milliseconds, and the first one at or after the bound counts.
         rest = datetime.timedelta(microseconds=-bound.microsecond % 1000)
         return (bound + rest).isoformat(timespec="milliseconds")

@@ -46,7 +46,8 @@ class Reader(pa.ipc.RecordBatchStreamReader):
 
     def read_pandas(self, **options: Any) -> Any:
         """Keeps integers exact. Beside a null, pandas would otherwise make floats of them."""
-        return self.read_all().to_pandas(**{"integer_object_nulls": True} | options)
+        options.setdefault("integer_object_nulls", True)
+        return self.read_all().to_pandas(**options)
 
     def close(self) -> None:
         self._output.end("this reader is closed")
@@ -71,7 +72,7 @@ class _Refusal(io.IOBase):
     def readable(self) -> bool:
         return True
 
-    def read(self, size: int) -> bytes:
+    def read(self, size: int = -1, /) -> bytes:
         if data := self._schema.read(size):
             return data
         raise TopicfsError(_READ_BEFORE)
@@ -88,7 +89,7 @@ class _Output(io.IOBase):
     def readable(self) -> bool:
         return True
 
-    def read(self, size: int) -> pa.Buffer:
+    def read(self, size: int, /) -> pa.Buffer:  # type: ignore[override]  # pyarrow always passes a size
         note_read(self._process)
         self.check()
         if self.on_first_read and (notify := self.on_first_read()):

@@ -23,7 +23,7 @@ _NAMES = {
     pa.large_binary(): "binary",
     pa.date32(): "date",
 }
-_NEAREST = {pa.float16(): "pa.float32()", pa.date64(): "pa.date32()"}
+_NEAREST: dict[pa.DataType, str] = {pa.float16(): "pa.float32()", pa.date64(): "pa.date32()"}
 _UNITS = {"s": "seconds", "ms": "millis", "us": "micros", "ns": "nanos"}
 
 

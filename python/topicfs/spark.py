@@ -144,7 +144,7 @@ def _names(topics: str, partitions: str | None) -> list[str]:
     return [f"{name}/{number}" for name in names for number in sorted(numbers)]
 
 
-def _field_for_spark(field: "pa.Field[pa.DataType]") -> "pa.Field[pa.DataType]":
+def _field_for_spark(field: pa.Field[pa.DataType]) -> pa.Field[pa.DataType]:
     return field.with_type(_type_for_spark(field.type))
 
 

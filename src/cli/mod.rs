@@ -157,7 +157,7 @@ pub fn main() -> ExitCode {
             // The command may have stopped because of the output, or for a reason of its own.
             let is_same = |error: &anyhow::Error| error.to_string() == unwritten.to_string();
             if let Some(error) = result.err().filter(|error| !is_same(error)) {
-                fail(&with_causes(&error));
+                let _ = fail(&with_causes(&error));
             }
             fail(&format!("standard output: {unwritten}"))
         }

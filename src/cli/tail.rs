@@ -266,7 +266,7 @@ fn follow<'a>(
                 Ok(()) if open.end > end => last = Some(open.file.path.clone()),
                 Ok(()) => {}
                 Err(ReadError::Fs(error)) => {
-                    report_path_error(&open.file.path, &error);
+                    let _ = report_path_error(&open.file.path, &error);
                     return false;
                 }
                 Err(ReadError::Write(error)) => write_error = Some(error),

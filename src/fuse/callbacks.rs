@@ -4,14 +4,14 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use fuser::{
-    AccessFlags, BsdFileFlags, Errno, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, InitFlags,
-    IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, PollEvents, PollFlags, PollNotifier, RenameFlags,
-    ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock,
-    ReplyLseek, ReplyOpen, ReplyPoll, ReplyStatx, ReplyWrite, ReplyXattr, Request, RequestId, StatxMask,
-    TimeOrNow, WriteFlags,
+    AccessFlags, Errno, FallocateFlags, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, InitFlags,
+    IoctlFlags, KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, PollEvents, PollNotifier,
+    RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl,
+    ReplyLock, ReplyLseek, ReplyOpen, ReplyPoll, ReplyStatx, ReplyWrite, ReplyXattr, Request, RequestId,
+    SecurityContext, SetAttr, StatxMask, Whence, WriteFlags, XattrFlags,
 };
 
 use crate::fs::attributes::caching::ReadMode;
@@ -44,7 +44,6 @@ impl Filesystem for Adapter {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // Add each capability separately: the kernel would refuse a whole set if it lacks one of them.
         for capability in [
-            InitFlags::FUSE_ASYNC_DIO,
             InitFlags::FUSE_PARALLEL_DIROPS,
             InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
             // With this, the shell's `>` is a single `open`, without a separate truncation.
@@ -104,21 +103,12 @@ impl Filesystem for Adapter {
         &self,
         request: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        _: Option<TimeOrNow>,
-        _: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         handle: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         _: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr { mode, uid, gid, size, .. } = changes;
         // Ignore changes of timestamps, and truncation of an append file, which has no content.
         if mode.is_some() || uid.is_some() || gid.is_some() || size.is_some_and(|_| !self.is_append(ino.0)) {
             return reply.error(self.refuse_change(Operation::Setattr));
@@ -260,14 +250,15 @@ impl Filesystem for Adapter {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: Mode,
+        _: Mode,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let name = name.to_owned();
         self.serve(request, Operation::Mkdir, parent, reply, move |fs, answer| {
-            match call("mkdir", parent.0, || fs.make_directory(parent.0, &name, mode)) {
+            match call("mkdir", parent.0, || fs.make_directory(parent.0, &name, mode.bits().into())) {
                 Ok(()) => look_up(fs, 0, parent.0, &name, &answer),
                 Err(errno) => answer.error(errno),
             }
@@ -281,7 +272,19 @@ impl Filesystem for Adapter {
         });
     }
 
-    fn mknod(&self, _: &Request, _: INodeNo, _: &OsStr, _: u32, _: u32, _: u32, _: Owner, reply: ReplyEntry) {
+    fn mknod(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        _: &OsStr,
+        _: FileType,
+        _: Mode,
+        _: Mode,
+        _: u32,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         reply.error(self.refuse_change(Operation::Mknod));
     }
 
@@ -290,11 +293,12 @@ impl Filesystem for Adapter {
         _: &Request,
         _: INodeNo,
         _: &OsStr,
-        _: u32,
-        _: u32,
-        _: i32,
+        _: Mode,
+        _: Mode,
+        _: OpenFlags,
         _: bool,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         reply.error(self.refuse_change(Operation::Create));
@@ -304,7 +308,16 @@ impl Filesystem for Adapter {
         reply.error(self.refuse_change(Operation::Unlink));
     }
 
-    fn symlink(&self, _: &Request, _: INodeNo, _: &OsStr, _: &Path, _: Owner, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        _: &OsStr,
+        _: &Path,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         reply.error(self.refuse_change(Operation::Symlink));
     }
 
@@ -326,7 +339,16 @@ impl Filesystem for Adapter {
         reply.error(self.refuse_change(Operation::Rename));
     }
 
-    fn fallocate(&self, _: &Request, _: INodeNo, _: FileHandle, _: u64, _: u64, _: i32, reply: ReplyEmpty) {
+    fn fallocate(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        _: FileHandle,
+        _: u64,
+        _: u64,
+        _: FallocateFlags,
+        reply: ReplyEmpty,
+    ) {
         reply.error(count_refusal(Operation::Fallocate, Errno::EOPNOTSUPP));
     }
 
@@ -368,11 +390,10 @@ impl Filesystem for Adapter {
         owner: LockOwner,
         first: u64,
         last: u64,
-        kind: i32,
-        pid: u32,
+        kind: LockType,
         reply: ReplyLock,
     ) {
-        self.locks.test(&self.lock((ino, handle), owner, (first, last), kind, pid), reply);
+        self.locks.test(&self.lock((ino, handle), owner, (first, last), kind, 0), reply);
     }
 
     fn setlk(
@@ -383,7 +404,7 @@ impl Filesystem for Adapter {
         owner: LockOwner,
         first: u64,
         last: u64,
-        kind: i32,
+        kind: LockType,
         pid: u32,
         may_wait: bool,
         reply: ReplyEmpty,
@@ -397,7 +418,7 @@ impl Filesystem for Adapter {
         ino: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
-        kind: i32,
+        kind: LockType,
         pid: u32,
         may_wait: bool,
         reply: ReplyEmpty,
@@ -483,7 +504,17 @@ impl Filesystem for Adapter {
         });
     }
 
-    fn setxattr(&self, _: &Request, _: INodeNo, _: &OsStr, _: &[u8], _: i32, _: u32, reply: ReplyEmpty) {
+    fn setxattr(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        _: &OsStr,
+        _: &[u8],
+        _: XattrFlags,
+        _: u32,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
         reply.error(count_refusal(Operation::Setxattr, Errno::EOPNOTSUPP));
     }
 
@@ -491,12 +522,20 @@ impl Filesystem for Adapter {
         reply.error(count_refusal(Operation::Removexattr, Errno::EOPNOTSUPP));
     }
 
-    fn statx(&self, _: &Request, _: INodeNo, _: Option<FileHandle>, _: u32, _: StatxMask, reply: ReplyStatx) {
+    fn statx(&self, _: &Request, _: INodeNo, _: Option<FileHandle>, _: StatxMask, reply: ReplyStatx) {
         // After this error the kernel uses `getattr` for statx(2).
         reply.error(Errno::ENOSYS);
     }
 
-    fn lseek(&self, request: &Request, ino: INodeNo, _: FileHandle, at: i64, whence: i32, reply: ReplyLseek) {
+    fn lseek(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        at: u64,
+        whence: Whence,
+        reply: ReplyLseek,
+    ) {
         let caller = request.pid();
         self.serve(request, Operation::Lseek, ino, reply, move |fs, answer| {
             let size = call("lseek", ino.0, || fs.size_for_holes(caller, ino.0, &|| answer.is_wanted()));
@@ -509,19 +548,17 @@ impl Filesystem for Adapter {
         request: &Request,
         ino: INodeNo,
         handle: FileHandle,
-        notifier: PollNotifier,
         events: PollEvents,
-        flags: PollFlags,
+        notifier: Option<PollNotifier>,
         reply: ReplyPoll,
     ) {
         let followers = self.followers.clone();
-        let wants_notification = flags.contains(PollFlags::FUSE_POLL_SCHEDULE_NOTIFY);
         self.serve(request, Operation::Poll, ino, reply, move |fs, answer| {
             let ready = call("poll", ino.0, || {
                 let Some(file) = fs.open_files.follow_file(handle.0) else { return Ok(true) };
                 let changes = file.changes();
                 let is_ready = file.is_ready_or_new(&fs.call());
-                if !is_ready && wants_notification {
+                if !is_ready && let Some(notifier) = notifier {
                     followers.poll(handle, notifier, file, changes, fs.data_directory_of(ino.0));
                 }
                 Ok(is_ready)

@@ -1,6 +1,6 @@
 //! Answers requests for [locks](crate::fs::open_files::locks). A request that has to wait takes no thread.
 
-use fuser::{Errno, ReplyEmpty, ReplyLock};
+use fuser::{Errno, LockType, ReplyEmpty, ReplyLock};
 use parking_lot::Mutex;
 
 use super::requests::Answer;
@@ -23,9 +23,9 @@ impl Locks {
     /// Answers `F_GETLK`.
     pub(super) fn test(&self, wanted: &Lock, reply: ReplyLock) {
         let Some(held) = self.0.lock().table.conflict(wanted) else {
-            return reply.locked(0, 0, libc::F_UNLCK, 0);
+            return reply.locked(0, 0, LockType::Unlock, 0);
         };
-        let kind = if held.mode == LockMode::Shared { libc::F_RDLCK } else { libc::F_WRLCK };
+        let kind = if held.mode == LockMode::Shared { LockType::Read } else { LockType::Write };
         reply.locked(held.first, held.last, kind, held.pid);
     }
 
@@ -85,10 +85,10 @@ impl LockState {
     }
 }
 
-pub(super) const fn lock_mode(kind: i32) -> LockMode {
+pub(super) const fn lock_mode(kind: LockType) -> LockMode {
     match kind {
-        libc::F_RDLCK => LockMode::Shared,
-        libc::F_WRLCK => LockMode::Exclusive,
-        _ => LockMode::Unlocked,
+        LockType::Read => LockMode::Shared,
+        LockType::Write => LockMode::Exclusive,
+        LockType::Unlock => LockMode::Unlocked,
     }
 }

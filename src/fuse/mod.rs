@@ -31,7 +31,7 @@ pub mod touch;
 use std::path::Path;
 use std::sync::Arc;
 
-use fuser::{Errno, FileHandle, INodeNo, LockOwner, ReplyEmpty, Request};
+use fuser::{Errno, FileHandle, INodeNo, LockOwner, LockType, ReplyEmpty, Request};
 
 use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::Fs;
@@ -131,13 +131,13 @@ impl Adapter {
         call("open", ino, || Ok(self.fs.is_append(ino))).unwrap_or(false)
     }
 
-    /// Describes a request for a lock of fcntl(2). `kind` is `F_RDLCK`, `F_WRLCK` or `F_UNLCK`.
+    /// Describes a request for a lock of fcntl(2).
     fn lock(
         &self,
         (ino, handle): (INodeNo, FileHandle),
         owner: LockOwner,
         (first, last): (u64, u64),
-        kind: i32,
+        kind: LockType,
         pid: u32,
     ) -> Lock {
         let (file, family) = (self.fs.names.shown_number(ino.0), LockFamily::Fcntl);

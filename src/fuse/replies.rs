@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use fuser::{
     Errno, FileAttr, FileType, FopenFlags, Generation, INodeNo, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry,
-    ReplyLseek, ReplyXattr,
+    ReplyLseek, ReplyXattr, Whence,
 };
 
 use super::calls::call;
@@ -91,11 +91,9 @@ pub(super) fn reply_attributes(reply: ReplyAttr, found: Attributes) {
 
 /// Replies to a search for data or a hole from position `at` on, in a file without holes. Without a size, the answer is
 /// that of a file system which doesn't support the search.
-pub(super) fn reply_seek(reply: ReplyLseek, size: Option<u64>, at: i64, whence: i32) {
-    match size.and_then(|size| i64::try_from(size).ok()) {
-        Some(size) if (0..size).contains(&at) => {
-            reply.offset(if whence == libc::SEEK_HOLE { size } else { at });
-        }
+pub(super) fn reply_seek(reply: ReplyLseek, size: Option<u64>, at: u64, whence: Whence) {
+    match size {
+        Some(size) if at < size => reply.offset(if whence == Whence::Hole { size } else { at }),
         Some(_) => reply.error(Errno::ENXIO),
         None => reply.error(Errno::EINVAL),
     }

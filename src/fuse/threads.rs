@@ -92,7 +92,7 @@ impl Threads {
     /// thread must stay free to read requests. Then use [`Self::serve_on_spare_thread`].
     pub(super) fn take(&self) -> Option<Busy<'_>> {
         let take = |free: usize| free.checked_sub(1);
-        let taken = self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        let taken = self.free.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
         taken.is_ok().then(|| Busy(&self.free))
     }
 

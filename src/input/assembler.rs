@@ -155,7 +155,7 @@ impl<'a> PendingWrite<'a> {
     pub fn lines(&self) -> Lines<'_> {
         let LineAssembler { format, rest, kept, place, .. } = &*self.assembler;
         Lines {
-            joined: Some(rest.as_slice()).filter(|_| *kept > 0),
+            joined: (*kept > 0).then_some(rest.as_slice()),
             bytes: self.bytes,
             ends: Ends::new(*format, self.bytes, *place),
             start: 0,

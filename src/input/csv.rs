@@ -18,7 +18,7 @@ use crate::units::Timestamp;
 use crate::view::formats::csv::is_formula;
 use crate::view::formats::encoding::{Encoding, Encodings};
 
-const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
+const SEPARATORS: [u8; 3] = *b",;\t";
 const COLUMNS: [&str; 6] = ["topic", "partition", "offset", "timestamp", "key", "value"];
 /// The header of a mount's `.csv`.
 const OWN_HEADER: &[u8] = b"partition,offset,timestamp,key,value";

@@ -50,7 +50,7 @@ pub(super) fn check_first(format: LineFormat, line: &[u8]) -> Result<(), LineErr
 /// have one), or each pair of bytes has exactly one NUL, always in the same place. The last pair may be
 /// incomplete, because lines are split in the middle of the newline's pair.
 fn is_utf16(line: &[u8]) -> bool {
-    let pairs = || line.chunks_exact(2);
+    let pairs = || line.as_chunks::<2>().0.iter();
     let all_ascii = |nul: usize, other: usize| {
         pairs().len() > 0 && pairs().all(|pair| pair.get(nul) == Some(&0) && pair.get(other) != Some(&0))
     };

@@ -97,7 +97,7 @@ impl Gap {
 
     /// Returns the offsets, if retention has deleted them before their turn.
     pub(crate) fn deleted_offsets(&self) -> Option<Range<Offset>> {
-        Some(self.problem.offset?..self.end?).filter(|_| self.cause == Cause::Deleted)
+        (self.cause == Cause::Deleted).then_some(self.problem.offset?..self.end?)
     }
 
     /// Whether the answer can't be trusted. The other gaps are warnings.

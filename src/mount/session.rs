@@ -265,8 +265,7 @@ fn config(plan: &MountPlan) -> Config {
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName(fs_name(&plan.source_name, sys::effective_uid())),
-        // fuser ignores `MountOption::Subtype` if it mounts without fusermount3, as root does.
-        MountOption::CUSTOM(format!("subtype={}", FS_TYPE.trim_start_matches("fuse."))),
+        MountOption::Subtype(FS_TYPE.trim_start_matches("fuse.").to_owned()),
         if plan.is_writable { MountOption::RW } else { MountOption::RO },
         MountOption::NoSuid,
         MountOption::NoDev,

@@ -205,9 +205,7 @@ impl Endpoint {
 
     fn agent(&self, limit: TimeLimit) -> Result<Agent, &'static str> {
         let parse = |setting: &ProxySetting| {
-            let proxy =
-                Proxy::new(setting.url.reveal()).ok().filter(|proxy| proxy.protocol() == ProxyProtocol::Http);
-            proxy.ok_or("expected a proxy of the form http://HOST:PORT")
+            tunnelling_proxy(setting.url.reveal()).ok_or("expected a proxy of the form http://HOST:PORT")
         };
         let config = Agent::config_builder()
             .proxy(self.proxy.as_ref().map(parse).transpose()?)
@@ -221,6 +219,16 @@ impl Endpoint {
             .chain(TlsConnector(self.tls.clone()));
         Ok(Agent::with_parts(config.build(), ().chain(connector), NoResolver))
     }
+}
+
+/// Parses the URL of an HTTP proxy. Plain HTTP goes through `CONNECT` too, so that the proxy can't change a signed request.
+fn tunnelling_proxy(url: &str) -> Option<Proxy> {
+    let parsed = Proxy::new(url).ok().filter(|proxy| proxy.protocol() == ProxyProtocol::Http)?;
+    let mut proxy = Proxy::builder(ProxyProtocol::Http).host(parsed.host()).port(parsed.port());
+    if let Some(user) = parsed.username() {
+        proxy = proxy.username(user).password(parsed.password().unwrap_or_default());
+    }
+    proxy.force_tunnel(true).build().ok()
 }
 
 impl Session {

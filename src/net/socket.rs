@@ -124,7 +124,7 @@ pub(crate) fn host_and_port(address: &str) -> Option<(&str, u16)> {
     let is_ipv6 = host.starts_with('[') && host.ends_with(']');
     let is_host =
         !host.is_empty() && !host.contains(['/', ' ', '=', '@']) && (is_ipv6 || !host.contains(':'));
-    Some((host, port.parse().ok()?)).filter(|_| is_host)
+    is_host.then_some((host, port.parse().ok()?))
 }
 
 /// The time until `deadline`.

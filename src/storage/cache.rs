@@ -410,7 +410,7 @@ impl DiskCache {
     /// Counts a new file, and trims the cache if that is due.
     fn count_added(&self, len: u64) {
         let subtract = |left: u64| left.checked_sub(len.max(BLOCK_BYTES));
-        if self.unchecked.fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract).is_err() {
+        if self.unchecked.try_update(Ordering::Relaxed, Ordering::Relaxed, subtract).is_err() {
             self.trim();
         }
     }

@@ -149,7 +149,7 @@ impl Index {
     fn bytes(self, segment: &Segment) -> Option<Vec<u8>> {
         let mut bytes = model::offset_index(segment, 2);
         let shift = |bytes: &mut Vec<u8>, by: i32| {
-            for entry in bytes.chunks_exact_mut(8) {
+            for entry in bytes.as_chunks_mut::<8>().0 {
                 let offset = i32::from_be_bytes(entry[..4].try_into().unwrap());
                 entry[..4].copy_from_slice(&(offset + by).max(0).to_be_bytes());
             }

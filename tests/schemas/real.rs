@@ -15,22 +15,28 @@ use crate::common::mounted::{self, Mounted, has, wait_until};
 use crate::common::process::{Process, Run};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schemas/apicurio");
+/// Of the version in `pom.xml`.
+const REGISTRY_JAR: &str = "dependency/apicurio-registry-app-2.6.13.Final-runner.jar";
 
-/// Returns Maven's `target` with the registry and the serializers. The first call builds them.
-pub(super) fn built() -> Option<PathBuf> {
+/// Returns Maven's `target` with the registry and the serializers. The first call fetches them.
+pub(super) fn fetched() -> Option<PathBuf> {
     static BUILDING: Mutex<()> = Mutex::new(());
     let _one_at_a_time = BUILDING.lock();
     let pom = fs::read(Path::new(SOURCES).join("pom.xml")).unwrap();
     let directory =
         crate::common::downloads::directory().join(format!("apicurio-{:08x}", crc32c::crc32c(&pom)));
     if !directory.join("done").exists() {
-        fs::create_dir_all(directory.join("target/classes")).unwrap();
+        fs::create_dir_all(&directory).unwrap();
         fs::write(directory.join("pom.xml"), pom).unwrap();
         // With a repository of its own, it needn't keep other tests from fetching Kafka.
-        let words = ["-Dmaven.repo.local=repository", "quarkus:build", "dependency:copy-dependencies"];
+        let words = [
+            "-Dmaven.repo.local=repository",
+            "dependency:unpack",
+            "dependency:copy-dependencies@serializers",
+        ];
         let (code, output, _) = kafka::maven().args(words).current_dir(&directory).outcome();
         if code != 0 {
-            mounted::skip(&format!("Apicurio can't be built: {output}"));
+            mounted::skip(&format!("Apicurio can't be fetched: {output}"));
             return None;
         }
         fs::write(directory.join("done"), "").unwrap();
@@ -45,8 +51,7 @@ pub(super) fn start_registry(target: &Path, port: u16, log: &Path) -> Process {
         &format!("-Dquarkus.http.port={port}"),
         "-jar",
     ]);
-    let mut registry =
-        java.arg(target.join("registry-1-runner.jar")).stdout(File::create(log).unwrap()).start();
+    let mut registry = java.arg(target.join(REGISTRY_JAR)).stdout(File::create(log).unwrap()).start();
     wait_until("the registry listens", || {
         assert!(!registry.has_ended(), "{}", fs::read_to_string(log).unwrap());
         TcpStream::connect(("127.0.0.1", port)).is_ok()
@@ -56,7 +61,7 @@ pub(super) fn start_registry(target: &Path, port: u16, log: &Path) -> Process {
 
 pub(super) fn java(target: &Path, class: &str, url: &str) -> Command {
     let mut java = Command::new("java");
-    java.args(JVM_OPTIONS).args(["-Dfile.encoding=UTF-8", "-cp"]).arg(target.join("dependency/*"));
+    java.args(JVM_OPTIONS).args(["-Dfile.encoding=UTF-8", "-cp"]).arg(target.join("serializers/*"));
     java.args([format!("{SOURCES}/{class}.java"), format!("{url}/registry/v2")]);
     java
 }
@@ -67,7 +72,7 @@ fn records_of_apicurios_serializers_decode_from_a_directory_and_a_cluster() {
     if !has("jq") {
         return;
     }
-    let Some(target) = (mounted::has("javac") && mounted::has("mvn")).then(built).flatten() else { return };
+    let Some(target) = (mounted::has("javac") && mounted::has("mvn")).then(fetched).flatten() else { return };
     let (data, [port]) = (Data::new(), free_ports());
     let (registry, url) =
         (start_registry(&target, port, &data.path("registry.log")), format!("http://127.0.0.1:{port}/apis"));

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::fixture::{Data, ORDER, ORDER_JSON, hex, json_lines, order, serialized, value, version};
-use super::real::{built, java, start_registry};
+use super::real::{fetched, java, start_registry};
 use super::registry::Registry;
 use crate::common::kafka::{Broker, Kafka, free_ports};
 use crate::common::process::Run;
@@ -96,7 +96,7 @@ fn check_evolved_subject(url: &str, destination: &str) {
 #[ignore = "needs a JVM"]
 fn java_reads_restored_values_from_a_registry_whose_ids_were_taken() {
     let Some(mut kafka) = Kafka::start() else { return };
-    let Some(target) = built() else { return };
+    let Some(target) = fetched() else { return };
     let data = Data::new();
     let records = save(&target, &data);
     let check = |source: &str, part: &str| {

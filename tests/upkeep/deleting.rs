@@ -47,7 +47,7 @@ fn fill(data: &Path, topic: &str, partition: i32, id: u8, keys: Keys) {
         let key = format!("key {}", number % 5);
         let key = match keys {
             Keys::Five => Some(key),
-            Keys::AllButOne => Some(key).filter(|_| number != RECORDS / 2),
+            Keys::AllButOne => (number != RECORDS / 2).then_some(key),
             Keys::None => None,
         };
         let record = NewRecord {

@@ -21,7 +21,8 @@ const CHUNK_BYTES: usize = 32;
 /// The input is a tar file. Its checksums are repaired, so that changes reach the fields behind them.
 pub fn tar_file(data: &[u8]) {
     let mut bytes = data.to_vec();
-    for block in bytes.chunks_exact_mut(512).filter(|block| block[257..].starts_with(b"ustar")) {
+    for block in bytes.as_chunks_mut::<512>().0.iter_mut().filter(|block| block[257..].starts_with(b"ustar"))
+    {
         let mut header = Header::from_byte_slice(block).clone();
         header.set_cksum();
         block.copy_from_slice(header.as_bytes());

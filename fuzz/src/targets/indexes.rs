@@ -32,7 +32,7 @@ pub fn offset_index(data: &[u8]) {
     let Some((base, target, file)) = split(data) else { return };
     let index = OffsetIndex::new(Offset(base), file);
     let stored: Vec<_> =
-        file.chunks_exact(OFFSET_ENTRY_LEN).map(|e| (number(&e[..4]), number(&e[4..]))).collect();
+        file.as_chunks::<OFFSET_ENTRY_LEN>().0.iter().map(|e| (number(&e[..4]), number(&e[4..]))).collect();
     let seen = index.stored().iter().map(|e| (i64::from(e.relative_offset()), i64::from(e.position())));
     assert!(seen.eq(stored.iter().copied()));
     let mut used: Vec<(i64, i64)> = Vec::new();
@@ -59,7 +59,7 @@ pub fn time_index(data: &[u8]) {
     let Some((base, target, file)) = split(data) else { return };
     let index = TimeIndex::new(Offset(base), file);
     let stored: Vec<_> =
-        file.chunks_exact(TIME_ENTRY_LEN).map(|e| (number(&e[..8]), number(&e[8..]))).collect();
+        file.as_chunks::<TIME_ENTRY_LEN>().0.iter().map(|e| (number(&e[..8]), number(&e[8..]))).collect();
     let seen = index.stored().iter().map(|e| (e.timestamp().0, i64::from(e.relative_offset())));
     assert!(seen.eq(stored.iter().copied()));
     let mut used: Vec<(i64, i64)> = Vec::new();

@@ -33,7 +33,7 @@ impl Schema {
         depth: usize,
         out: &mut String,
     ) -> Option<()> {
-        let of = Some(self.get(index)).filter(|_| depth <= MAX_DEPTH)?;
+        let of = (depth <= MAX_DEPTH).then(|| self.get(index))?;
         let is_first = of.is_named() && defined.insert(of.name());
         let mut inner = |before: &str, index: &TypeIndex, after: &str, out: &mut String| {
             out.push_str(before);

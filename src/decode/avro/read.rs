@@ -113,7 +113,7 @@ impl Reader<'_, '_> {
     /// Reads Debezium's record of a scale and digits as one number. `None` if it is to be shown as a record.
     fn decimal(&mut self) -> Option<()> {
         let style = self.context.style;
-        let mut rest = Some(self.rest).filter(|_| style.is_readable && style.avro_json == AvroJson::Plain)?;
+        let mut rest = (style.is_readable && style.avro_json == AvroJson::Plain).then_some(self.rest)?;
         let scale = varint::take_signed(&mut rest).ok()?;
         decimal::push(varint::take_bytes(&mut rest).ok()?, scale, style.numbers, self.out)?;
         self.rest = rest;

@@ -40,7 +40,8 @@ pub(crate) fn without_waiting<T>(work: impl FnOnce() -> T) -> Option<T> {
         }
     }
     let _outer = Restore(REFUSED.replace(Some(false)));
-    Some(work()).filter(|_| REFUSED.get() == Some(false))
+    let result = work();
+    (REFUSED.get() == Some(false)).then_some(result)
 }
 
 impl Miss {

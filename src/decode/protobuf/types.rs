@@ -226,7 +226,7 @@ fn form_of(message: &MessageDescriptor) -> Form {
     let Some(name) = message.full_name().strip_prefix("google.protobuf.") else {
         let is_decimal =
             message.full_name() == "confluent.type.Decimal" || message.name() == "VariableScaleDecimal";
-        let number = |name| Some(message.get_field_by_name(name)?.number()).filter(|_| is_decimal);
+        let number = |name| is_decimal.then_some(message.get_field_by_name(name)?.number());
         let numbers = number("value").zip(number("scale"));
         return numbers.map_or(Form::Object, |(unscaled, scale)| Form::Decimal { unscaled, scale });
     };

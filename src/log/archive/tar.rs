@@ -72,7 +72,7 @@ impl Walk {
         let (mut position, mut piece, mut damage) = (from, vec![0; BLOCK as usize], None);
         let header = 'search: loop {
             let read = read_full(&*self.tar, &mut piece, position)?;
-            for block in piece[..read].chunks_exact(BLOCK as usize) {
+            for block in piece[..read].as_chunks::<{ BLOCK as usize }>().0 {
                 if is_header(block) {
                     break 'search Some(Header::from_byte_slice(block).clone());
                 }

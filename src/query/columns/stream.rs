@@ -128,7 +128,7 @@ impl<W: Write> ArrowStream<W> {
         let column = &mut self.columns[part as usize];
         let (form, bytes) = part.choose(row.parts);
         if form == Form::Null || form == Form::Stored && column.of == ColumnType::Binary {
-            return column.push_bytes(Some(bytes).filter(|_| form != Form::Null)).map(|()| None);
+            return column.push_bytes((form != Form::Null).then_some(bytes)).map(|()| None);
         }
         if form == Form::Cells {
             let pushed = column.push_cells(&mut &*bytes);

@@ -50,7 +50,7 @@ impl Ahead {
     /// Reserves memory for a block. Returns `None` if there is none left.
     pub(in crate::view) fn reserve(&self, len: usize) -> Option<Reservation> {
         let reserve = |bytes: usize| bytes.checked_add(len).filter(|all| *all <= MAX_BYTES);
-        self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
+        self.bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
         Some(Reservation { len, all_bytes: self.bytes.clone() })
     }
 

@@ -68,7 +68,7 @@ fn push_decoded(renderer: &Renderer, record: &Record<'_>, out: &mut Vec<u8>) {
 pub fn len(renderer: &Renderer, record: &Record<'_>) -> Option<u64> {
     /// The parts that are the same in every line: names, quotes, brackets and newline.
     const FRAME: usize = r#","timestamp":,"key":,"value":,"headers":[]}"#.len() + 1;
-    let Encodings { key, value } = Some(renderer.encodings).filter(|_| !renderer.shows_numbers)?;
+    let Encodings { key, value } = (!renderer.shows_numbers).then_some(renderer.encodings)?;
     let timestamp = if record.timestamp.is_none() { 4 } else { integer_len(record.timestamp.0) };
     let fixed = renderer.json_prefix.len() + integer_len(record.offset.0) + timestamp + FRAME;
     let (mut headers, mut has_id_header) = (0, false);

@@ -197,7 +197,7 @@ pub(super) fn active_segment(
         return None;
     }
     let entries = read(&index, prediction)?;
-    let last = entries.chunks_exact(OFFSET_ENTRY_LEN).next_back().unwrap_or_default();
+    let last = entries.as_chunks::<OFFSET_ENTRY_LEN>().0.last().map_or_default(|entry| &entry[..]);
     let start = OffsetIndex::new(base, last).last().map_or(0, |entry| entry.position.0);
     let (file, _) = files::open_with_stat(&path).ok()?;
     let (mut position, mut head) = (start, [0; 18]);

@@ -155,7 +155,7 @@ impl OpenFile for ChunkedLog {
 
     fn id(&self) -> Option<SegmentId> {
         // Measurements of a damaged chunk must not outlive the repair of the manifest.
-        Some(self.id).filter(|_| self.problem.get().is_none())
+        self.problem.get().is_none().then_some(self.id)
     }
 }
 

@@ -51,7 +51,7 @@ pub fn render(
     }
     for orphan in orphans {
         let Orphan { partition, open, id, hangs } = orphan;
-        let since = Some(open.since.0).filter(|_| !open.since.is_none());
+        let since = (!open.since.is_none()).then_some(open.since.0);
         push_text(id.as_deref().unwrap_or("-"), &mut out);
         out.extend_from_slice(format!("\t{}\t{}\t-", open.producer.0, open.epoch).as_bytes());
         push_since(since, since, now, &mut out);
