@@ -50,6 +50,25 @@ fn keys(more: &str) -> String {
 }
 
 #[test]
+fn keys_may_be_indented_and_have_a_colon_as_for_boto3() {
+    for (indent, separator) in [("", "="), ("  ", " = "), ("\t", ": ")] {
+        let server = Web::start(|request, _| bucket(request));
+        let mut user = user_of(&server);
+        user.variables.retain(|(name, _)| *name != "AWS_REGION");
+        let write = |file: &str, pairs: &[(&str, &str)]| {
+            let lines = pairs.iter().map(|(key, value)| format!("{indent}{key}{separator}{value}\r\n"));
+            user.write(file, &format!("{indent}[default]\r\n{}", String::from_iter(lines)));
+        };
+        write(".aws/config", &[("output", "json"), ("region", "eu-north-1")]);
+        write(".aws/credentials", &[("aws_access_key_id", "OWN"), ("aws_secret_access_key", "a:b=c")]);
+        user.reads(&[SOURCE]);
+        let is_signed =
+            |request: &String| request.contains("Credential=OWN/") && request.contains("/eu-north-1/");
+        assert!(server.requests().iter().all(is_signed), "{:?}", server.requests());
+    }
+}
+
+#[test]
 fn each_form_of_a_credential_process_runs_once() {
     let server = Web::start(|request, _| bucket(request));
     let soon = format!(r#","Expiration":"{}""#, jiff::Timestamp::now() + std::time::Duration::from_secs(200));

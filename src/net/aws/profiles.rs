@@ -25,19 +25,24 @@ pub(in crate::net) fn variable(name: &str) -> Option<String> {
     }
 }
 
+/// Returns the paths of `config` and `credentials`.
+pub(super) fn paths() -> [Option<PathBuf>; 2] {
+    [("AWS_CONFIG_FILE", "~/.aws/config"), ("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")].map(
+        |(name, default)| {
+            let path = variable(name).unwrap_or_else(|| default.to_owned());
+            match path.strip_prefix("~/") {
+                Some(rest) => Some(Path::new(&variable("HOME")?).join(rest)),
+                None => Some(PathBuf::from(path)),
+            }
+        },
+    )
+}
+
 impl Profiles {
     /// `chosen` overrides `AWS_PROFILE`.
     pub(super) fn load(chosen: Option<&str>) -> Self {
-        let read = |name, default: &str| {
-            let path = variable(name).unwrap_or_else(|| default.to_owned());
-            let path = match path.strip_prefix("~/") {
-                Some(rest) => Path::new(&variable("HOME")?).join(rest),
-                None => PathBuf::from(path),
-            };
-            std::fs::read_to_string(path).ok()
-        };
-        let config = read("AWS_CONFIG_FILE", "~/.aws/config").unwrap_or_default();
-        let credentials = read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials").unwrap_or_default();
+        let [config, credentials] =
+            paths().map(|path| std::fs::read_to_string(path?).ok()).map(Option::unwrap_or_default);
         let of_environment = variable("AWS_PROFILE");
         Self::parse(chosen.or(of_environment.as_deref()).unwrap_or("default"), &config, &credentials)
     }
@@ -121,39 +126,59 @@ impl Profiles {
     }
 }
 
-/// Parses as Python's `configparser` does: a line belongs to the key before it if it is indented further.
-fn sections_of(text: &str) -> Vec<(&str, Section)> {
-    let pair = |line: &str| {
-        line.split_once(['=', ':'])
-            .map(|(key, value)| (key.trim().to_ascii_lowercase(), value.trim().to_owned()))
-    };
-    let mut sections: Vec<(&str, Section)> = Vec::new();
-    let mut last_key: Option<(String, usize)> = None;
-    for whole in text.trim_start_matches('\u{feff}').lines() {
-        let line = whole.trim();
+/// Splits as Python's `configparser` does: a line continues the key before it if it is indented further.
+/// Returns each line that is no comment, trimmed, and whether it continues a key.
+fn lines_of(text: &str) -> impl Iterator<Item = (&str, bool)> {
+    let mut key_indent = None;
+    text.trim_start_matches('\u{feff}').lines().filter_map(move |whole| {
+        let line = Some(whole.trim()).filter(|line| !line.is_empty() && !line.starts_with(['#', ';']))?;
         let indent = whole.len() - whole.trim_start().len();
-        if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            sections.push((name.trim(), Section::new()));
-            last_key = None;
+        let is_header = name_of_section(line).is_some();
+        let continues = !is_header && key_indent.is_some_and(|own| indent > own);
+        if !continues {
+            key_indent = (!is_header).then_some(indent);
+        }
+        Some((line, continues))
+    })
+}
+
+fn name_of_section(line: &str) -> Option<&str> {
+    Some(line.strip_prefix('[')?.split_once(']')?.0.trim())
+}
+
+fn pair_of(line: &str) -> Option<(String, String)> {
+    let (key, value) = line.split_once(['=', ':'])?;
+    Some((key.trim().to_ascii_lowercase(), value.trim().to_owned()))
+}
+
+fn sections_of(text: &str) -> Vec<(&str, Section)> {
+    let mut sections: Vec<(&str, Section)> = Vec::new();
+    let mut outer = String::new();
+    for (line, continues) in lines_of(text) {
+        if let Some(name) = name_of_section(line) {
+            sections.push((name, Section::new()));
             continue;
         }
-        let Some((_, section)) =
-            sections.last_mut().filter(|_| !line.is_empty() && !line.starts_with(['#', ';']))
-        else {
-            continue;
-        };
-        match last_key.as_ref().filter(|(_, own)| indent > *own) {
-            Some((outer, _)) => {
-                section.extend(pair(line).map(|(key, value)| (format!("{outer}.{key}"), value)));
-                section.entry(outer.clone()).or_default().extend([" ", line]);
-            }
-            None => {
-                last_key = pair(line).map(|(key, _)| (key, indent));
-                section.extend(pair(line).filter(|(_, value)| !value.is_empty()));
-            }
+        let Some((_, section)) = sections.last_mut() else { continue };
+        if continues {
+            section.extend(pair_of(line).map(|(key, value)| (format!("{outer}.{key}"), value)));
+            section.entry(outer.clone()).or_default().extend([" ", line]);
+        } else {
+            outer = pair_of(line).map_or_default(|(key, _)| key);
+            section.extend(pair_of(line).filter(|(_, value)| !value.is_empty()));
         }
     }
     sections
+}
+
+/// Rewrites a file for `reqsign`, which refuses indented keys and `key: value`. A malformed line stays malformed.
+pub(super) fn in_strict_syntax(text: &str) -> String {
+    let rewrite = |(line, continues): (&str, bool)| match pair_of(line) {
+        _ if continues => format!(" {line}\n"),
+        Some((key, value)) if name_of_section(line).is_none() => format!("{key} = {value}\n"),
+        _ => format!("{line}\n"),
+    };
+    lines_of(text).map(rewrite).collect()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use reqsign_core::{Context, Env, Error, FileRead, HttpSend, Result};
 use ring::{digest, hmac};
 use ureq::http::{Request, Response};
 
-use super::profiles::variable;
+use super::profiles::{self, variable};
 use crate::net::http::{self, Endpoint};
 use crate::net::retry::{Contact, Failure};
 use crate::net::route::Route;
@@ -73,7 +73,13 @@ impl Env for Services {
 
 impl FileRead for Services {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>> {
-        std::fs::read(path).map_err(|error| Error::unexpected("a file can't be read").with_source(error))
+        let bytes = std::fs::read(path)
+            .map_err(|error| Error::unexpected("a file can't be read").with_source(error))?;
+        let has_profiles = profiles::paths().contains(&Some(path.into()));
+        Ok(match str::from_utf8(&bytes) {
+            Ok(text) if has_profiles => profiles::in_strict_syntax(text).into_bytes(),
+            _ => bytes,
+        })
     }
 }
 
