@@ -376,13 +376,30 @@ fn into_bytes(text: Cow<'_, str>) -> Cow<'_, [u8]> {
 
 /// The text of a valid JSON string.
 fn string(part: RecordPart, raw: &str) -> Result<Cow<'_, str>, LineError> {
-    if memchr::memchr(b'\\', raw.as_bytes()).is_none() {
-        let text = raw.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
-        return Ok(Cow::Borrowed(text.unwrap_or_default()));
+    let inner = raw.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or_default();
+    if memchr::memchr(b'\\', inner.as_bytes()).is_none() {
+        return Ok(Cow::Borrowed(inner));
+    }
+    if let Some(text) = without_simple_escapes(inner) {
+        return Ok(Cow::Owned(text));
     }
     serde_json::from_str(raw)
         .map(Cow::Owned)
         .map_err(|error| LineError::Text { part, cause: without_place(&error) })
+}
+
+/// Resolves `\"` and `\\`, of which JSON in a string is full, faster than `serde_json`. `None` if there is another escape.
+fn without_simple_escapes(inner: &str) -> Option<String> {
+    let mut text = Vec::with_capacity(inner.len());
+    let mut bytes = inner.bytes();
+    while let Some(byte) = bytes.next() {
+        text.push(if byte == b'\\' {
+            bytes.next().filter(|next| matches!(next, b'"' | b'\\'))?
+        } else {
+            byte
+        });
+    }
+    String::from_utf8(text).ok()
 }
 
 /// An object with bytes under the name of their encoding.
