@@ -9,6 +9,7 @@
 //! | `threads` | chooses the thread for a request, so that a source that hangs only affects its own readers |
 //! | `followers` | reads of `follow` that wait for records |
 //! | `exact_sizes` | makes the kernel take an exact size in place of an estimate |
+//! | `connection` | what a mount asks the kernel for |
 //! | `locks` | requests for file locks |
 //! | `backing` | source files that the kernel reads directly |
 //! | [`forget`], [`touch`] | notify the kernel of changes |
@@ -19,6 +20,7 @@
 mod backing;
 mod callbacks;
 mod calls;
+mod connection;
 mod exact_sizes;
 mod followers;
 pub mod forget;

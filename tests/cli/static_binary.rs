@@ -3,7 +3,7 @@
 #![cfg(target_env = "gnu")]
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::common::fake_server;
@@ -18,15 +18,21 @@ fn succeeds(command: &mut Command) -> String {
 
 /// Links `main.rs` statically with the library that cargo has built last, so nothing else is compiled.
 pub fn link(binary: &Path) {
-    let libraries = Path::new(env!("CARGO_BIN_EXE_topicfs")).with_file_name("deps");
-    let files =
-        fs::read_dir(&libraries).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let own = files.filter(|name| name.starts_with("libtopicfs-") && name.ends_with(".rlib"));
-    let newest =
-        own.map(|name| libraries.join(name)).max_by_key(|path| path.metadata().unwrap().modified().unwrap());
+    let entries =
+        |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().map(|entry| entry.unwrap().path());
+    // Cargo keeps each library in `build/PACKAGE/HASH/out`.
+    let packages = entries(Path::new(env!("CARGO_BIN_EXE_topicfs")).with_file_name("build"));
+    let directories = Vec::from_iter(packages.flat_map(entries).map(|unit| unit.join("out")));
+    let is_own = |path: &PathBuf| {
+        let name = path.file_name().unwrap().to_str().unwrap();
+        name.starts_with("libtopicfs-") && name.ends_with(".rlib")
+    };
+    let own = directories.iter().cloned().flat_map(entries).filter(is_own);
+    let newest = own.max_by_key(|path| path.metadata().unwrap().modified().unwrap());
     let mut rustc = Command::new("rustc");
     rustc.current_dir(env!("CARGO_MANIFEST_DIR")).args(["src/main.rs", "--edition=2024", "-o"]).arg(binary);
-    rustc.args(["-Ctarget-feature=+crt-static", "-Cstrip=debuginfo", "-L"]).arg(&libraries);
+    rustc.args(["-Ctarget-feature=+crt-static", "-Cstrip=debuginfo"]);
+    rustc.args(directories.iter().map(|directory| format!("-Ldependency={}", directory.display())));
     succeeds(rustc.arg(format!("--extern=topicfs={}", newest.unwrap().display())));
 }
 

@@ -6,7 +6,8 @@ use super::{quiet, run, says};
 use crate::common::model::Numbers;
 use crate::common::sample;
 use crate::common::script::made_by;
-use crate::common::simulated::SimulatedCluster;
+use crate::common::shown::ShownRecord;
+use crate::common::simulated::{SimulatedCluster, record};
 use crate::common::size::scaled;
 
 #[test]
@@ -81,10 +82,9 @@ fn a_search_for_a_windowed_key_names_the_filter_that_finds_it() {
 #[test]
 fn the_index_of_keys_does_not_hide_a_windowed_key() {
     let cluster = SimulatedCluster::start(1, 0);
-    let home = made_by(&format!(
-        "echo 1 | topicfs append -o key=hex -k 616e6e000001a0c4506f00 {} t",
-        cluster.spec()
-    ));
+    let key = Some(b"ann\0\0\x01\xa0\xc4\x50\x6f\0".to_vec());
+    cluster.with(|state| state.logs[0].append(vec![ShownRecord { key, ..record(0, 0, 0) }]));
+    let home = tempfile::tempdir().unwrap();
     quiet(&home, &format!("topicfs cat --key other {} t", cluster.spec()));
     says(&home, 0, &format!("topicfs cat --key ann {} t", cluster.spec()), "a window of Kafka Streams");
 }
