@@ -1,5 +1,6 @@
 """Runs the command `topicfs`, and turns its messages into errors and warnings."""
 
+import ctypes
 import functools
 import importlib.metadata
 import io
@@ -15,6 +16,8 @@ from pathlib import Path
 from typing import IO
 
 from topicfs._client import ClientFile
+
+_MFD_CLOEXEC = 1
 
 
 class TopicfsError(Exception):
@@ -107,7 +110,12 @@ def _close_in_parent(owned: ExitStack, parent: int) -> None:
 
 
 def _file_with(text: str) -> IO[bytes]:
-    file = os.fdopen(os.memfd_create("topicfs"), "w+b")
+    """Returns a file in memory, since the text may hold a password."""
+    # A Python that was built for an old glibc has no `os.memfd_create`.
+    descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"topicfs", _MFD_CLOEXEC)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    file = os.fdopen(descriptor, "w+b")
     file.write(text.encode())
     file.flush()
     return file
