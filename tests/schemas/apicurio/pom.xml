@@ -21,6 +21,12 @@
       <artifactId>apicurio-registry-serdes-protobuf-serde</artifactId>
       <version>${apicurio}</version>
     </dependency>
+    <!-- Apicurio's own 1.12.0 prints a float with the digits of a double, unlike the releases before and after it. -->
+    <dependency>
+      <groupId>org.apache.avro</groupId>
+      <artifactId>avro</artifactId>
+      <version>1.12.2</version>
+    </dependency>
   </dependencies>
   <build>
     <plugins>
