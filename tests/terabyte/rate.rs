@@ -102,11 +102,18 @@ fn a_job_says_that_it_ignores_the_rate_of_background_work() {
 #[ignore = "needs an S3 server"]
 fn no_answer_of_a_bucket_takes_long_at_the_rate() {
     let Some(store) = Store::start() else { return };
-    let directory = made_by("mkdir d; seq -f %01023.0f 1000 | topicfs append --create d t/0");
+    let directory =
+        made_by("mkdir d; head -c 750000 /dev/urandom | base64 -w 1023 | topicfs append --create d t/0");
     store.upload(&directory.path().join("d"), "d");
-    store.front.take_requests();
-    let read = "topicfs cat -o max_rate=1600K s3://logs/d t > read && topicfs cat d t | cmp - read";
-    store.sh(directory.path(), read).succeed();
-    let sizes = Vec::from_iter(store.front.take_requests().into_iter().map(|(_, size)| size));
-    assert!(sizes.iter().max().is_some_and(|largest| (100 << 10..102 << 10).contains(largest)), "{sizes:?}");
+    store.sh(directory.path(), "topicfs backup d s3://logs/backup").succeed();
+    for read in [
+        "topicfs cat -o max_rate=1600K s3://logs/d t > read && topicfs cat d t | cmp - read",
+        "topicfs verify -o max_rate=1600K s3://logs/backup",
+    ] {
+        store.front.take_requests();
+        store.sh(directory.path(), read).succeed();
+        let sizes = Vec::from_iter(store.front.take_requests().into_iter().map(|(_, size)| size));
+        let is_small = sizes.iter().max().is_some_and(|largest| (100 << 10..102 << 10).contains(largest));
+        assert!(is_small, "{read}: {sizes:?}");
+    }
 }

@@ -227,12 +227,16 @@ impl Bucket {
     /// # Errors
     /// `StaleNetworkFileHandle` if the object was replaced or deleted since it was listed.
     pub(crate) fn read(&self, object: &ListedObject, position: u64, buffer: &mut [u8]) -> io::Result<()> {
-        // A server closes a connection on which it can't write for long. So with `max_rate`, requests are small.
-        let most = self.max_rate.map_or(u64::MAX, |rate| (rate / RANGES_PER_SECOND).max(MIN_RANGE_BYTES));
-        let most = usize::try_from(most).unwrap_or(usize::MAX);
+        let most = self.largest_range();
         (0..).zip(buffer.chunks_mut(most)).try_for_each(|(index, range): (u64, _)| {
             self.read_range(object, position + index * most as u64, range)
         })
+    }
+
+    /// A server closes a connection on which it can't write for long. So with `max_rate`, requests are small.
+    fn largest_range(&self) -> usize {
+        let most = self.max_rate.map_or(u64::MAX, |rate| (rate / RANGES_PER_SECOND).max(MIN_RANGE_BYTES));
+        usize::try_from(most).unwrap_or(usize::MAX)
     }
 
     fn read_range(&self, object: &ListedObject, position: u64, buffer: &mut [u8]) -> io::Result<()> {
@@ -242,19 +246,61 @@ impl Bucket {
         headers.extend(object.etag.as_ref().map(|etag| (header::IF_MATCH, format!("\"{etag}\""))));
         let target = server::escaped(&object.key);
         self.request(Request { headers: &headers, ..Request::new(Action::Read, &target) }, |answer| {
-            check_range(&answer, object, &range).map_err(Failure::lasting)?;
-            let mut body = answer.into_body().into_reader();
-            body.read_exact(buffer).map_err(ureq::Error::from)?;
-            self.traffic.lock().read_bytes += buffer.len() as u64;
-            // The connection is only used again if its answer was read to the end.
-            let _ = body.read(&mut [0]);
-            Ok(())
+            self.receive_range(answer, object, position, buffer)
         })
         .map_err(|error| self.unless_absent(&object.key, error))
     }
 
+    fn receive_range(
+        &self,
+        answer: Response<Body>,
+        object: &ListedObject,
+        position: u64,
+        buffer: &mut [u8],
+    ) -> Result<(), Failure> {
+        check_range(&answer, object, &(position..position + buffer.len() as u64))
+            .map_err(Failure::lasting)?;
+        let mut body = answer.into_body().into_reader();
+        body.read_exact(buffer).map_err(ureq::Error::from)?;
+        self.traffic.lock().read_bytes += buffer.len() as u64;
+        // The connection is only used again if its answer was read to the end.
+        let _ = body.read(&mut [0]);
+        Ok(())
+    }
+
+    /// Reads a whole object in ranges. The answer to the first one tells its length and version.
+    ///
+    /// # Errors
+    /// `StaleNetworkFileHandle` if it is missing, empty, too large or replaced meanwhile, or if the server sends no ranges.
+    fn get_in_ranges(&self, key: &str, limit: u64) -> io::Result<Vec<u8>> {
+        let (most, target) = (self.largest_range(), server::escaped(key));
+        let headers = [(header::RANGE, format!("bytes=0-{}", most - 1))];
+        let first =
+            self.request(Request { headers: &headers, ..Request::new(Action::Read, &target) }, |answer| {
+                let text = |name| answer.headers().get(name).and_then(|value| value.to_str().ok());
+                let len = text(header::CONTENT_RANGE).and_then(|range| range.split_once('/')?.1.parse().ok());
+                let len = len
+                    .filter(|len| (1..=limit).contains(len))
+                    .ok_or_else(|| Failure::lasting(refusal::replaced()))?;
+                let etag = text(header::ETAG).map(|etag| listing::plain_etag(etag).to_owned());
+                let object = ListedObject { etag, ..ListedObject::new(key.to_owned(), len) };
+                let mut bytes = vec![0; len as usize];
+                self.receive_range(answer, &object, 0, &mut bytes[..most.min(len as usize)])?;
+                Ok((object, bytes))
+            });
+        let (object, mut bytes) = first.map_err(|error| self.unless_absent(key, error))?;
+        self.read(&object, most as u64, bytes.get_mut(most..).unwrap_or_default())?;
+        Ok(bytes)
+    }
+
     /// Returns a whole object of at most `limit` bytes; `None` if there is none.
     pub(crate) fn get(&self, key: &str, limit: u64) -> io::Result<Option<Vec<u8>>> {
+        match self.max_rate.map(|_| self.get_in_ranges(key, limit)) {
+            // Only a plain request shows that an object is missing.
+            Some(Err(error)) if error.kind() == ErrorKind::StaleNetworkFileHandle => {}
+            Some(bytes) => return bytes.map(Some),
+            None => {}
+        }
         let bytes = self.request(Request::new(Action::Read, &server::escaped(key)), |answer| {
             match answer.into_body().with_config().limit(limit).read_to_vec() {
                 Err(ureq::Error::BodyExceedsLimit(_)) => {
