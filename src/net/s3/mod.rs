@@ -271,21 +271,23 @@ impl Bucket {
     /// Reads a whole object in ranges. The answer to the first one tells its length and version.
     ///
     /// # Errors
-    /// `StaleNetworkFileHandle` if it is missing, empty, too large or replaced meanwhile, or if the server sends no ranges.
+    /// `StaleNetworkFileHandle` if it is missing, empty, too large or replaced meanwhile, or if the first answer is not its range.
     fn get_in_ranges(&self, key: &str, limit: u64) -> io::Result<Vec<u8>> {
         let (most, target) = (self.largest_range(), server::escaped(key));
         let headers = [(header::RANGE, format!("bytes=0-{}", most - 1))];
+        let unusable = || Failure::lasting(refusal::replaced());
         let first =
             self.request(Request { headers: &headers, ..Request::new(Action::Read, &target) }, |answer| {
                 let text = |name| answer.headers().get(name).and_then(|value| value.to_str().ok());
                 let len = text(header::CONTENT_RANGE).and_then(|range| range.split_once('/')?.1.parse().ok());
-                let len = len
-                    .filter(|len| (1..=limit).contains(len))
-                    .ok_or_else(|| Failure::lasting(refusal::replaced()))?;
+                let len = len.filter(|len| (1..=limit).contains(len)).ok_or_else(unusable)?;
                 let etag = text(header::ETAG).map(|etag| listing::plain_etag(etag).to_owned());
                 let object = ListedObject { etag, ..ListedObject::new(key.to_owned(), len) };
+                let first_len = len.min(most as u64);
+                // A server may mishandle a range that reaches beyond the end.
+                check_range(&answer, &object, &(0..first_len)).map_err(|_| unusable())?;
                 let mut bytes = vec![0; len as usize];
-                self.receive_range(answer, &object, 0, &mut bytes[..most.min(len as usize)])?;
+                self.receive_range(answer, &object, 0, &mut bytes[..first_len as usize])?;
                 Ok((object, bytes))
             });
         let (object, mut bytes) = first.map_err(|error| self.unless_absent(key, error))?;
