@@ -71,7 +71,7 @@ impl Fs {
             let ino = self.names.look_up(parent, directory, name, &node);
             let found =
                 stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES)).inspect_err(|_| {
-                    self.names.inodes.forget(ino, 1);
+                    self.forget(ino, 1);
                     caller.inspect(|caller| reservations.end(*caller, &node));
                 })?;
             // The kernel has to ask again, since the answer to a look-up can't show another number.

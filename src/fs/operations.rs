@@ -59,7 +59,7 @@ impl Fs {
     /// Subtracts `count` look-ups of an inode that the kernel no longer uses.
     pub fn forget(&self, ino: u64, count: u64) {
         self.names.deferred.forget(&self.names.inodes, ino, count);
-        self.open_files.reported_sizes.forget(ino);
+        self.open_files.reported_sizes.forget(ino, || self.names.inodes.get(ino).is_ok());
     }
 
     /// Opens a file or directory. Returns the number of the handle, and how the kernel has to read it.
@@ -215,8 +215,9 @@ impl Fs {
         self.open_files.growing.opened(call, ino, &node);
         self.names.tails.opened(&node);
         let counts = self.topic_counts.of(node.topic().filter(|_| !node.is_dir()));
-        let handle = Handle { ino, node, content, read_mode, reader: Reader::default(), counts };
-        self.open_files.reported_sizes.report_first_size(call, &handle);
+        let mut handle = Handle { ino, node, content, read_mode, reader: Reader::default(), counts };
+        let read_mode = self.open_files.reported_sizes.report_first_size(call, &handle);
+        handle.read_mode = read_mode;
         if !begins_at_opening(&handle.node) {
             return (self.open_files.handles.add(handle), read_mode);
         }

@@ -8,6 +8,9 @@
 //! - If it is too large, the short read at the end of the file lowers it. Reads beyond the end fail, since the kernel
 //!   would fill their pages with zeros.
 //!
+//! The mount raises a size by storing the last byte in the page cache, where it replaces the cached one. Without the real
+//! byte it stores a zero, and the file must then be opened without its cached pages.
+//!
 //! `follow` can't be copied that way, since its bytes have no positions. With the size 0, the copy would end at once and
 //! without an error. So an open `follow` has `ENDLESS_BYTES`. Then the kernel asks for a page, that read fails with
 //! `EINVAL`, and programs fall back to read(2).
@@ -24,6 +27,7 @@ use parking_lot::Mutex;
 
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::ReadMode;
+use crate::fs::attributes::growth::grows;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{Item, Node};
@@ -88,6 +92,16 @@ struct OpenFile {
     exact: HashMap<u32, Attributes>,
 }
 
+/// What is known of a file's size when it is opened.
+#[derive(Debug, Clone, Copy, Default)]
+struct FirstSize {
+    known: Option<u64>,
+    /// It is read only if the kernel has a smaller size.
+    last_byte: Option<u8>,
+    /// Whether the size never changes.
+    is_final: bool,
+}
+
 impl fmt::Debug for ReportedSizes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ReportedSizes").field("files", &self.files).finish_non_exhaustive()
@@ -95,10 +109,15 @@ impl fmt::Debug for ReportedSizes {
 }
 
 impl ReportedSizes {
-    /// Notes that a file was opened, with its size if that is known. Returns the size to which the kernel's has to be raised.
-    fn opened(&self, ino: u64, known: Option<u64>) -> Option<u64> {
+    /// Notes that a file was opened. Returns the size to which the kernel's has to be raised.
+    fn opened(&self, ino: u64, first: FirstSize) -> Option<u64> {
         let mut files = self.files.lock();
         let file = files.entry(ino).or_default();
+        // Another program may read this file from the page cache. A guess would add zeros to its end.
+        if first.is_final && file.open.as_ref().is_some_and(|open| open.raise_at.is_none()) {
+            return None;
+        }
+        let known = first.known.filter(|size| first.last_byte.is_some() || *size <= file.answered);
         let open = file.open.get_or_insert_with(|| {
             let (copies, openers, exact) = Default::default();
             Box::new(OpenFile { raise_at: None, opened: Instant::now(), copies, openers, exact })
@@ -244,10 +263,12 @@ impl ReportedSizes {
         }
     }
 
-    /// Drops the entry of a closed file that the kernel has forgotten.
-    pub(crate) fn forget(&self, ino: u64) {
+    /// Drops the entry of a closed file, unless the kernel has only forgotten some of its look-ups.
+    pub(crate) fn forget(&self, ino: u64, is_known: impl FnOnce() -> bool) {
+        // Asked under the lock, since another program may be looking the file up.
         if let Entry::Occupied(file) = self.files.lock().entry(ino)
             && file.get().open.is_none()
+            && !is_known()
         {
             file.remove();
         }
@@ -268,39 +289,49 @@ impl ReportedSizes {
         let _ = self.store.set(Box::new(store));
     }
 
-    /// Reports a first size of a file that was just opened, unless its look-up has returned the real one.
-    pub(crate) fn report_first_size(&self, call: &Call<'_>, handle: &Handle) {
+    /// Reports a first size of a file that was just opened, unless its look-up has returned the real one. Returns how the kernel
+    /// has to read the file.
+    pub(crate) fn report_first_size(&self, call: &Call<'_>, handle: &Handle) -> ReadMode {
         let ino = handle.ino;
-        let known = match &handle.content {
+        match &handle.content {
             Content::RecordFile(..)
             | Content::Filtered(_)
             | Content::Merged(_)
             | Content::Dump(_)
-            | Content::KeyHistory(_) => handle.content.size(Effort::Bytes(CHEAP_BYTES)).ok().flatten(),
-            Content::Suspects(_) | Content::Manifest(_) => None,
+            | Content::KeyHistory(_) => return self.raise_to(handle, self.first_size(call, handle)),
+            Content::Suspects(_) | Content::Manifest(_) => {
+                return self.raise_to(handle, FirstSize::default());
+            }
             // An answer with the size 0 may still be on its way to another program. The kernel drops that answer only
             // if the size rises here, so each `open` reports a larger one.
             Content::Follow(_) => {
                 let earlier_opens = self.follow_opens.fetch_add(1, Ordering::Relaxed);
-                return self.report(ino, ENDLESS_BYTES + earlier_opens + 1, 0);
+                self.report(ino, ENDLESS_BYTES + earlier_opens + 1, 0);
             }
             // These texts never change, so the look-up has returned the right size.
             Content::Bytes(_)
                 if handle.read_mode == ReadMode::Cached
-                    || matches!(*handle.node, Node::Of(_, Item::Record(..))) =>
-            {
-                return;
-            }
+                    || matches!(*handle.node, Node::Of(_, Item::Record(..))) => {}
             // This text was made for this `open`, and may be longer than the one that the look-up saw.
-            Content::Bytes(bytes) => {
-                return self.report(ino, bytes.len() as u64, bytes.last().copied().unwrap_or(0));
-            }
-            _ => return,
-        };
-        let Some(size) = self.opened(ino, known) else { return };
-        // The program's own read reports an error.
-        let last = known.and_then(|_| handle.content.read(call, size - 1, 1).ok());
-        self.report(ino, size, last.as_ref().and_then(first_byte).unwrap_or(0));
+            Content::Bytes(bytes) => self.report(ino, bytes.len() as u64, bytes.last().copied().unwrap_or(0)),
+            _ => {}
+        }
+        handle.read_mode
+    }
+
+    /// This ignores errors, since the program's own read reports them.
+    fn first_size(&self, call: &Call<'_>, handle: &Handle) -> FirstSize {
+        let known = handle.content.size(Effort::Bytes(CHEAP_BYTES)).ok().flatten();
+        let answered = self.files.lock().get(&handle.ino).map_or(0, |file| file.answered);
+        let larger = known.filter(|size| *size > answered);
+        let last = larger.and_then(|size| handle.content.read(call, size - 1, 1).ok());
+        FirstSize { known, last_byte: last.as_ref().and_then(first_byte), is_final: !grows(&handle.node) }
+    }
+
+    fn raise_to(&self, handle: &Handle, first: FirstSize) -> ReadMode {
+        let Some(size) = self.opened(handle.ino, first) else { return handle.read_mode };
+        self.report(handle.ino, size, first.last_byte.unwrap_or(0));
+        if first.last_byte.is_some() { handle.read_mode } else { ReadMode::Direct }
     }
 
     /// Reads `len` bytes at `at` for the kernel's page cache.
