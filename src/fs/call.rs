@@ -273,7 +273,15 @@ impl Call<'_> {
 
     /// Returns the partitions in order, with the records that `key` shows.
     pub(super) fn snapshots(&self, key: &AllKey) -> Result<Vec<Rc<Snapshot>>, FsError> {
-        self.partition_keys(key)?.iter().map(|partition| self.snapshot(partition)).collect()
+        let keys = self.partition_keys(key)?;
+        // The first scan of a log for transactions takes long. The cleaner would outdate the snapshots of the other logs meanwhile.
+        for partition in keys.iter().filter(|_| key.isolation == Isolation::ReadCommitted) {
+            let view = self.view(partition)?;
+            if !view.partition.read_cost().is_far() && !view.knows_transactions() {
+                view.snapshot(key.isolation)?;
+            }
+        }
+        keys.iter().map(|partition| self.snapshot(partition)).collect()
     }
 
     /// Returns the partitions in order, with all of their records.

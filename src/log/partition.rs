@@ -5,6 +5,7 @@ mod fetching;
 mod lineage;
 mod losses;
 mod noted;
+mod replicated;
 mod samples;
 mod witnesses;
 

@@ -30,7 +30,7 @@ pub struct Scope {
 impl Scope {
     /// The offset before which readers stop, even if the log has more records.
     pub fn limit(self, partition: &Partition) -> Offset {
-        let mark = self.up_to_high_watermark.then(|| partition.high_watermark()).flatten();
+        let mark = self.up_to_high_watermark.then(|| partition.replicated_below()).flatten();
         mark.unwrap_or(Offset(i64::MAX))
     }
 }

@@ -84,10 +84,25 @@ impl Snapshot {
             Isolation::ReadUncommitted => TransactionState::Ignored,
             Isolation::ReadCommitted => match self.partition.known_last_stable()? {
                 Some(offset) => TransactionState::StableBelow(offset),
-                None => TransactionState::Scanned(self.transactions_now()?),
+                None => return self.with_scanned_transactions(),
             },
         };
         Ok(Self { transactions, ..self.clone() })
+    }
+
+    /// The segments must not be from a later compaction than the last stable offset. The cleaner may have removed a key's records in
+    /// favour of one after that offset, and readers would get neither.
+    fn with_scanned_transactions(&self) -> Result<Self, LogError> {
+        for _ in 0..LISTING_ATTEMPTS {
+            let generation = self.partition.generation();
+            let transactions = TransactionState::Scanned(self.transactions_now()?);
+            let scanned = Self { transactions, ..self.clone() };
+            // No cleaner works in a bucket, and its partitions are listed side by side later.
+            if self.partition.has_far_files() || scanned.generation()? <= generation {
+                return Ok(scanned);
+            }
+        }
+        Err(self.partition.stale())
     }
 
     /// Also shows the committed records behind open transactions, unless a broker may still end these.
