@@ -48,16 +48,36 @@ impl Fs {
             is_decoded: node.is_decoded(),
             is_log: node.is_log(),
             merged_topic: if let Node::OfAll(key, _) = node { Some(key.topic.clone()) } else { None },
-            partitions: self.records_in(node).map_err(|error| format!("{path}: {error}")),
+            partitions: self.records_in(path, node).map_err(|error| format!("{path}: {error}")),
         }
     }
 
-    fn records_in(&self, node: &Node) -> Result<Vec<Passing>, FsError> {
+    /// Looks `path` up again if the cleaner has replaced segments since its look-up. In a mount, the kernel does that.
+    fn merged_records(
+        &self,
+        path: &str,
+        key: &AllKey,
+        records: &AllRecords,
+    ) -> Result<Vec<Passing>, FsError> {
         let call = self.call();
+        let mut latest = records.clone();
+        call.retry_if_source_changed(|| {
+            let resolved = merging::resolved(&call, key, &latest);
+            if matches!(resolved, Err(FsError::UnknownHandle))
+                && let Node::OfAll(_, AllItem::Records(new)) = self.resolve(path)?
+            {
+                latest = new;
+            }
+            let (partitions, records) = resolved?;
+            Ok(merging::passing_of(&partitions, key.isolation, &records))
+        })
+    }
+
+    fn records_in(&self, path: &str, node: &Node) -> Result<Vec<Passing>, FsError> {
         if let Node::OfAll(key, AllItem::Records(records)) = node {
-            let (partitions, records) = merging::resolved(&call, key, records)?;
-            return Ok(merging::passing_of(&partitions, key.isolation, &records));
+            return self.merged_records(path, key, records);
         }
+        let call = self.call();
         if let Node::OfAll(key, _) = node {
             call.snapshots(key)?;
         }
@@ -159,6 +179,32 @@ impl Node {
         match self {
             Self::Of(_, Item::Follow(follow)) | Self::OfAll(_, AllItem::Follow(follow)) => Some(follow.since),
             _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::opened::options::Options;
+    use crate::storage::files::wait_until_settled;
+
+    #[test]
+    fn a_command_gets_a_merged_file_whose_segments_were_replaced_since_its_look_up() {
+        let directory = tempfile::tempdir().unwrap();
+        let partition = directory.path().join("t-0");
+        std::fs::create_dir(&partition).unwrap();
+        let write_segment = || {
+            std::fs::write(partition.join("new"), "").unwrap();
+            std::fs::rename(partition.join("new"), partition.join(format!("{:020}.log", 0))).unwrap();
+            wait_until_settled(&partition);
+        };
+        write_segment();
+        let fs = Fs::open(directory.path().to_str().unwrap(), Options::default(), String::new()).unwrap();
+        for path in ["t/log", "t/all@committed/table.jsonl", "t/tail-3"] {
+            let file = fs.expand(path).unwrap().remove(0);
+            write_segment();
+            assert_eq!(fs.select(&file).partitions.map(|partitions| partitions.len()), Ok(1), "{path}");
         }
     }
 }
