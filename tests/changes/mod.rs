@@ -8,3 +8,4 @@ mod periods;
 mod race;
 mod running_broker;
 mod sharing;
+mod tables;
