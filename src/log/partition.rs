@@ -5,7 +5,6 @@ mod fetching;
 mod lineage;
 mod losses;
 mod noted;
-mod replicated;
 mod samples;
 mod witnesses;
 
@@ -17,7 +16,7 @@ use std::ops::{Deref, Range};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use parking_lot::Mutex;
 
@@ -480,6 +479,12 @@ impl Partition {
     /// Returns the high watermark as the checkpoint has it.
     pub(crate) fn stored_high_watermark(&self) -> Option<Offset> {
         self.shared.source.bound(&self.info, Bound::HighWatermark)?.offset
+    }
+
+    /// Returns when the broker wrote the checkpoint of the high watermark.
+    pub(in crate::log) fn high_watermark_time(&self) -> Option<SystemTime> {
+        let file = self.shared.source.bound(&self.info, Bound::HighWatermark)?.file;
+        Some(files::stat(&file).ok()?.state.modified)
     }
 
     /// Like [`Self::high_watermark`], but also for a live cluster, whose logs end there.

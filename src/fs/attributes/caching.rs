@@ -18,6 +18,8 @@
 
 use std::time::Duration;
 
+use crate::fs::names::node::{AllItem, Item, Node};
+
 #[doc(hidden)]
 pub use {ReadMode as Reading, Validity as Lasting};
 
@@ -60,4 +62,14 @@ pub enum ReadMode {
     Source,
     /// The kernel sends requests without positions, as for a pipe.
     Stream,
+}
+
+/// Whether this is a file that grows with the log.
+pub(super) const fn grows(node: &Node) -> bool {
+    match node {
+        Node::Of(_, Item::Dump(_)) => true,
+        Node::Of(_, Item::Records(records)) => records.end.is_none(),
+        Node::OfAll(_, AllItem::Records(records)) => records.ends.is_none(),
+        _ => false,
+    }
 }

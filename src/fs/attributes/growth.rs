@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use crate::fs::attributes::caching::grows;
 use crate::fs::attributes::estimates;
 use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
-use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
+use crate::fs::names::node::{Node, PartitionKey};
 use crate::log::batches::scan::{Start, Step};
 use crate::units::{Offset, Position};
 use crate::view::files::record_file::RecordFile;
@@ -103,15 +104,5 @@ impl LogEnd {
                 Step::End(_) => return Some(segment.next_segment_offset()),
             }
         }
-    }
-}
-
-/// Whether this is a file that grows with the log.
-pub(super) const fn grows(node: &Node) -> bool {
-    match node {
-        Node::Of(_, Item::Dump(_)) => true,
-        Node::Of(_, Item::Records(records)) => records.end.is_none(),
-        Node::OfAll(_, AllItem::Records(records)) => records.ends.is_none(),
-        _ => false,
     }
 }

@@ -26,8 +26,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::fs::attributes::Attributes;
-use crate::fs::attributes::caching::ReadMode;
-use crate::fs::attributes::growth::grows;
+use crate::fs::attributes::caching::{ReadMode, grows};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{Item, Node};

@@ -3,8 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::decode::places::without_waiting;
-use crate::fs::attributes::caching::{ReadMode, Validity};
-use crate::fs::attributes::growth::grows;
+use crate::fs::attributes::caching::{ReadMode, Validity, grows};
 use crate::fs::attributes::rights::disclosure;
 use crate::fs::attributes::sizes::ENDLESS_BYTES;
 use crate::fs::attributes::{Attributes, source_time};
