@@ -91,11 +91,11 @@ struct OpenFile {
     exact: HashMap<u32, Attributes>,
 }
 
-/// What is known of a file's size when it is opened.
+/// The size and the last byte that the mount finds for a file during `open`.
 #[derive(Debug, Clone, Copy, Default)]
 struct FirstSize {
     known: Option<u64>,
-    /// It is read only if the kernel has a smaller size.
+    /// The mount reads this byte only if the kernel has a smaller size.
     last_byte: Option<u8>,
     /// Whether the size never changes.
     is_final: bool,
@@ -264,7 +264,7 @@ impl ReportedSizes {
 
     /// Drops the entry of a closed file, unless the kernel has only forgotten some of its look-ups.
     pub(crate) fn forget(&self, ino: u64, is_known: impl FnOnce() -> bool) {
-        // Asked under the lock, since another program may be looking the file up.
+        // `is_known` runs under the lock, since another program may be looking the file up.
         if let Entry::Occupied(file) = self.files.lock().entry(ino)
             && file.get().open.is_none()
             && !is_known()

@@ -413,7 +413,7 @@ mod tests {
     use crate::fs::names::grammar::RecordForm;
     use crate::fs::names::node::{Item, PartitionKey};
     use crate::opened::options::Options;
-    use crate::storage::files::wait_until_settled;
+    use crate::storage::files::replace_first_segment;
     use crate::view::scope::Isolation;
 
     fn node(offset: i64) -> Node {
@@ -449,20 +449,13 @@ mod tests {
     #[test]
     fn a_merged_file_is_not_made_from_segments_that_replace_those_of_its_look_up() {
         let directory = tempfile::tempdir().unwrap();
-        let partition = directory.path().join("t-0");
-        std::fs::create_dir(&partition).unwrap();
-        let write_segment = || {
-            std::fs::write(partition.join("new"), "").unwrap();
-            std::fs::rename(partition.join("new"), partition.join(format!("{:020}.log", 0))).unwrap();
-            wait_until_settled(&partition);
-        };
-        write_segment();
+        replace_first_segment(directory.path());
         let fs = Fs::open(directory.path().to_str().unwrap(), Options::default(), String::new()).unwrap();
         let node = fs.resolve("t/all/table.jsonl").unwrap();
         let Node::OfAll(key, AllItem::Records(records)) = &node else { panic!("{node:?}") };
         let call = fs.call();
         assert_eq!(merging::stamp(&call.partitions(key).unwrap()).unwrap(), records.stamp);
-        write_segment();
+        replace_first_segment(directory.path());
         assert_ne!(merging::stamp(&fs.call().partitions(key).unwrap()).unwrap(), records.stamp);
         let made = fs.contents.merged(&call, &fs.open_files.handles, key, records);
         assert!(matches!(made, Err(FsError::UnknownHandle)), "{made:?}");

@@ -187,23 +187,16 @@ impl Node {
 mod tests {
     use super::*;
     use crate::opened::options::Options;
-    use crate::storage::files::wait_until_settled;
+    use crate::storage::files::replace_first_segment;
 
     #[test]
     fn a_command_gets_a_merged_file_whose_segments_were_replaced_since_its_look_up() {
         let directory = tempfile::tempdir().unwrap();
-        let partition = directory.path().join("t-0");
-        std::fs::create_dir(&partition).unwrap();
-        let write_segment = || {
-            std::fs::write(partition.join("new"), "").unwrap();
-            std::fs::rename(partition.join("new"), partition.join(format!("{:020}.log", 0))).unwrap();
-            wait_until_settled(&partition);
-        };
-        write_segment();
+        replace_first_segment(directory.path());
         let fs = Fs::open(directory.path().to_str().unwrap(), Options::default(), String::new()).unwrap();
         for path in ["t/log", "t/all@committed/table.jsonl", "t/tail-3"] {
             let file = fs.expand(path).unwrap().remove(0);
-            write_segment();
+            replace_first_segment(directory.path());
             assert_eq!(fs.select(&file).partitions.map(|partitions| partitions.len()), Ok(1), "{path}");
         }
     }

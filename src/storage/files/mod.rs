@@ -83,6 +83,16 @@ pub(crate) fn wait_until_settled(directory: &Path) {
     }
 }
 
+/// Gives the partition `t-0` of a data directory a new, empty first segment. The new file takes the old one's name, as after a compaction.
+#[cfg(test)]
+pub(crate) fn replace_first_segment(data: &Path) {
+    let partition = data.join("t-0");
+    std::fs::create_dir_all(&partition).unwrap();
+    std::fs::write(partition.join("new"), "").unwrap();
+    std::fs::rename(partition.join("new"), partition.join("00000000000000000000.log")).unwrap();
+    wait_until_settled(&partition);
+}
+
 /// Whether a file was written to so recently that its last batch may be incomplete.
 pub fn is_young(path: &Path) -> bool {
     const WRITE_TIME: Duration = Duration::from_secs(10);

@@ -16,10 +16,10 @@ use crate::common::batches::{Plan, encode};
 use crate::common::model::{Numbers, Segment, offset_index};
 use crate::common::shown::ShownRecord;
 
-/// Of each partition. About half of them get a record within 100 ms.
+/// The number of keys in each partition. Many get no record for 100 ms, so the law allows them only one value.
 pub const KEYS: usize = 150;
 
-/// What was written to a partition. Records are noted before they are written, and ends afterwards.
+/// The history of a partition. The broker adds each record before it writes the batch, and the end offsets after that.
 #[derive(Debug, Default)]
 pub struct Journal {
     pub by_key: HashMap<String, Vec<Written>>,
