@@ -436,3 +436,32 @@ impl Copied<'_> {
 fn first_byte(bytes: &ReplyBytes) -> Option<u8> {
     bytes.iter().flatten().next().copied()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn a_file_is_opened_without_its_cached_pages_if_a_zero_has_raised_its_size() {
+        for (last_byte, expected) in
+            [(Some(b'\n'), (ReadMode::Cached, b"\n")), (None, (ReadMode::Direct, b"\0"))]
+        {
+            let sizes = ReportedSizes::default();
+            let stored = Arc::new(Mutex::new(Vec::new()));
+            let page_cache = stored.clone();
+            sizes.raise_by(move |_, _, bytes| page_cache.lock().extend_from_slice(bytes));
+            let handle = Handle {
+                ino: 2,
+                node: Arc::new(Node::Readme),
+                content: Content::Bytes(Arc::default()),
+                read_mode: ReadMode::Cached,
+                reader: Default::default(),
+                counts: Arc::default(),
+            };
+            let read_mode = sizes.raise_to(&handle, FirstSize { known: Some(10), last_byte, is_final: true });
+            assert_eq!((read_mode, stored.lock().as_slice()), (expected.0, expected.1.as_slice()));
+        }
+    }
+}
