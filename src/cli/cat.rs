@@ -135,21 +135,9 @@ impl Cat<'_> {
         }
     }
 
-    /// Finds a file that was outdated before its first byte. In a mount, the kernel does that.
     fn look_up_again(&mut self, file: &ExistingPath) -> Option<ExistingPath> {
-        // The name of a period says no offsets, and the deleted ones may have held none of its records.
-        let has_lost_offsets = !self.fs.has_first_records(&file.node);
-        if has_lost_offsets && file.node.period().is_none() {
-            return None;
-        }
-        let found = ExistingPath { path: file.path.clone(), node: self.fs.resolve(&file.path).ok()? };
-        if has_lost_offsets {
-            let path = Printable(&file.path);
-            eprintln!(
-                "topicfs: {path}: retention has just moved the log start offset; the period is read from there"
-            );
-        }
-        file_to_print(self.fs, &found, self.print, &mut self.code)
+        let node = self.fs.resolve_again(&file.path, &file.node).ok()?;
+        file_to_print(self.fs, &ExistingPath { path: file.path.clone(), node }, self.print, &mut self.code)
     }
 }
 

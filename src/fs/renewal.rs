@@ -16,6 +16,7 @@ use crate::fs::names::node::{Item, Node};
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::log::partition::{ALL_OFFSETS, Partition};
+use crate::units::printable::Printable;
 use crate::units::{Offset, PartitionId};
 
 /// Drops the records of a file, or of the files in a directory, that were damaged or may be compacted. They stay as they are while any
@@ -62,10 +63,28 @@ pub(super) fn settle_lost_records(fs: &Fs, call: &Call<'_>, node: &Node) -> Resu
 }
 
 impl Fs {
-    /// Whether retention has deleted none of the records of a file, so that a new look-up of its name would lose none.
-    pub(crate) fn has_first_records(&self, node: &Node) -> bool {
-        let offsets = offsets_of(self, &self.call(), node);
-        offsets.iter().all(|(partition, own)| partition.log_start().is_ok_and(|start| start <= own.start))
+    /// Looks a path up again for a command, if its node was outdated before the first byte. In a mount, the kernel does that.
+    ///
+    /// # Errors
+    /// [`FsError::UnknownHandle`] if retention has deleted records that the name stood for.
+    pub(crate) fn resolve_again(&self, path: &str, outdated: &Node) -> Result<Node, FsError> {
+        let offsets = offsets_of(self, &self.call(), outdated);
+        let has_lost_offsets = !offsets
+            .iter()
+            .all(|(partition, own)| partition.log_start().is_ok_and(|start| start <= own.start));
+        // These names mean whatever the log has at the moment.
+        let begins_with_log = outdated.is_log() || outdated.is_table() || outdated.period().is_some();
+        if has_lost_offsets && !begins_with_log {
+            return Err(FsError::UnknownHandle);
+        }
+        let node = self.resolve(path)?;
+        if has_lost_offsets {
+            let path = Printable(path);
+            tracing::warn!(
+                "{path}: retention has just moved the log start offset; the file is read from there"
+            );
+        }
+        Ok(node)
     }
 }
 

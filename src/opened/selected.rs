@@ -13,6 +13,8 @@ pub(crate) struct SelectedFile {
     pub(crate) is_decoded: bool,
     /// Whether it is a whole `log`.
     pub(crate) is_log: bool,
+    /// Whether its look-up has found a record at the last offset of each range, as for a single record or a key.
+    pub(crate) ends_with_record: bool,
     /// The topic, if the file merges all its partitions.
     pub(crate) merged_topic: Option<Arc<str>>,
     /// The records of each partition, or the message that says why they can't be read.

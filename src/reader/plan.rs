@@ -136,6 +136,9 @@ impl Wanted {
     }
 
     fn plan(&self, tree: &Tree) -> Result<Plan, LogError> {
+        // The watch has to begin before the end is taken, or it would miss a compaction in between.
+        let may_go_on = self.to.is_none() && !self.passes_open_transactions;
+        let overtaking = may_go_on.then(|| Overtaking::watch(&self.view.partition));
         let snapshot = self.snapshot()?;
         let from = self.from.map_or(Ok(Offset(0)), |from| from.offset(&snapshot))?;
         let limit = match self.to {
@@ -169,8 +172,7 @@ impl Wanted {
         if offsets.is_empty() && !asked.offsets.is_empty() {
             gaps.extend(snapshot.gaps_after(&asked.offsets)?);
         }
-        let is_open_ended = self.to.is_none() && limit == NO_END && !self.passes_open_transactions;
-        let overtaking = is_open_ended.then(|| Overtaking::watch(&snapshot.partition));
+        let overtaking = overtaking.filter(|_| limit == NO_END);
         // The listing would keep segments in memory until all partitions are read.
         Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, overtaking, gaps, key_search: None })
     }

@@ -1,5 +1,6 @@
 //! Chooses the files that `topicfs cat` and `tail` read for a topic, for its end, and for their flags.
 
+use crate::fs::call::Call;
 use crate::fs::content::merging::{self, ends_of, last_of};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -48,40 +49,34 @@ impl Fs {
             is_decoded: node.is_decoded(),
             is_log: node.is_log(),
             merged_topic: if let Node::OfAll(key, _) = node { Some(key.topic.clone()) } else { None },
-            partitions: self.records_in(path, node).map_err(|error| format!("{path}: {error}")),
+            ends_with_record: node.ends_with_record(),
+            partitions: self.current_records(path, node).map_err(|error| format!("{path}: {error}")),
         }
     }
 
-    /// Looks `path` up again if the cleaner has replaced segments since its look-up. In a mount, the kernel does that.
-    fn merged_records(
-        &self,
-        path: &str,
-        key: &AllKey,
-        records: &AllRecords,
-    ) -> Result<Vec<Passing>, FsError> {
+    fn current_records(&self, path: &str, node: &Node) -> Result<Vec<Passing>, FsError> {
         let call = self.call();
-        let mut latest = records.clone();
+        let mut latest = node.clone();
         call.retry_if_source_changed(|| {
-            let resolved = merging::resolved(&call, key, &latest);
-            if matches!(resolved, Err(FsError::UnknownHandle))
-                && let Node::OfAll(_, AllItem::Records(new)) = self.resolve(path)?
-            {
-                latest = new;
+            let records = latest.records(&call);
+            if matches!(records, Err(FsError::UnknownHandle)) {
+                latest = self.resolve_again(path, &latest)?;
             }
-            let (partitions, records) = resolved?;
-            Ok(merging::passing_of(&partitions, key.isolation, &records))
+            records
         })
     }
+}
 
-    fn records_in(&self, path: &str, node: &Node) -> Result<Vec<Passing>, FsError> {
-        if let Node::OfAll(key, AllItem::Records(records)) = node {
-            return self.merged_records(path, key, records);
+impl Node {
+    fn records(&self, call: &Call<'_>) -> Result<Vec<Passing>, FsError> {
+        if let Self::OfAll(key, AllItem::Records(records)) = self {
+            let (partitions, records) = merging::resolved(call, key, records)?;
+            return Ok(merging::passing_of(&partitions, key.isolation, &records));
         }
-        let call = self.call();
-        if let Node::OfAll(key, _) = node {
+        if let Self::OfAll(key, _) = self {
             call.snapshots(key)?;
         }
-        let selection = NodeSelection::of(&call, node).ok_or(FsError::NotFound)?;
+        let selection = NodeSelection::of(call, self).ok_or(FsError::NotFound)?;
         let mut all = Vec::new();
         for (key, mut offsets) in selection.partitions {
             if is_at_opening(offsets.start) {
@@ -100,9 +95,18 @@ impl Fs {
         }
         Ok(all)
     }
-}
 
-impl Node {
+    /// Whether the look-up has found a record at the last offset, in each partition in which the file has any.
+    const fn ends_with_record(&self) -> bool {
+        match self {
+            Self::Of(_, item) => matches!(item, Item::Record(..) | Item::KeyRecords(_)),
+            Self::OfAll(_, AllItem::Records(records)) => {
+                matches!(records.kind, AllKind::Key(_) | AllKind::ShownKey(_))
+            }
+            _ => false,
+        }
+    }
+
     /// Returns the same records in another format. `None` if the node is no file of records, or has no such format.
     pub(crate) fn in_format(&self, format: Format) -> Option<Self> {
         let mut node = self.clone();

@@ -25,6 +25,8 @@ pub(super) struct Lane {
     pub(super) file: usize,
     pub(super) records: Passing,
     pub(super) format: Format,
+    /// See [`SelectedFile::ends_with_record`].
+    pub(super) ends_with_record: bool,
 }
 
 /// A part of the output whose lanes are merged by time: a file, or one partition of a table.
@@ -48,13 +50,14 @@ impl Lanes {
 
     fn scanning(files: &[SelectedFile], is_due: impl Fn(&Rows) -> bool) -> Self {
         let mut lanes = Self::default();
-        for (file, SelectedFile { path, format, partitions, .. }) in files.iter().enumerate() {
+        for (file, SelectedFile { path, format, ends_with_record, partitions, .. }) in
+            files.iter().enumerate()
+        {
             let scanned =
                 |partitions| prepared(partitions, &is_due).map_err(|error| format!("{path}: {error}"));
+            let lane = |records| Lane { file, records, format: *format, ends_with_record: *ends_with_record };
             match partitions.clone().and_then(scanned) {
-                Ok(all) => {
-                    lanes.all.extend(all.into_iter().map(|records| Lane { file, records, format: *format }));
-                }
+                Ok(all) => lanes.all.extend(all.into_iter().map(lane)),
                 Err(message) => lanes.failures.push(message),
             }
         }

@@ -181,7 +181,7 @@ impl StreamSession<'_> {
             self.merge.add_lane(lane.section());
             let faults = self.verdict.faults.count();
             match &plan {
-                Ok(plan) => self.verdict.add_plan(plan, &lane.records.filter)?,
+                Ok(plan) => self.verdict.add_plan(plan, &lane.records)?,
                 Err(gap) => self.verdict.faults.add(gap.to_string()),
             }
             if self.ends_at_faults(lane) && self.verdict.faults.count() > faults {
@@ -447,7 +447,7 @@ impl StreamSession<'_> {
                 filter: first.records.filter.clone(),
                 range: Offset(0)..NO_END,
             };
-            Lane { file, records, format: first.format }
+            Lane { file, records, ..***first }
         };
         Ok(self.opened.views_of_all(new.map(|partition| &**partition))?.into_iter().map(lane).collect())
     }
