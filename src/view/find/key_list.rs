@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 
+use crate::log::LogError;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, Entries, Entry};
 use crate::log::partition::ALL_OFFSETS;
@@ -17,11 +18,15 @@ use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::Visible;
 use crate::view::scope::Isolation;
 
+/// A page fails if the cleaner overtakes it this often.
+const MAX_OVERTAKINGS: usize = 10;
+
 /// The keys of a partition at one moment.
 #[derive(Debug, Clone)]
 pub struct KeysAt {
     entries: Entries,
     bounds: Bounds,
+    generation: u64,
     pub(in crate::view) isolation: Isolation,
 }
 
@@ -58,6 +63,7 @@ impl Snapshot {
             Ok(KeysAt {
                 entries: entries.clone(),
                 bounds: Bounds { end, ..bounds },
+                generation: snapshot.generation()?,
                 isolation: snapshot.isolation(),
             })
         })
@@ -128,24 +134,40 @@ impl Snapshot {
                 }
             }
         }
-        keys.extend(self.replacements(at, &gone)?);
+        keys.extend(self.replacements(at.clone(), gone)?);
         self.warn_of_mixed_replicas();
         Ok(keys)
     }
 
-    /// Returns the keys that have a value again, after the cleaner of a live cluster has removed the records that `at` knows of.
-    fn replacements(&self, at: &KeysAt, hashes: &[u64]) -> Result<Vec<LiveKey>, Failure> {
-        let has_grown = self.partition.known_compaction().log_end.is_some_and(|end| end > at.bounds.end);
-        if hashes.is_empty() || !has_grown {
-            return Ok(Vec::new());
+    /// Returns the keys that have a value again, after the cleaner has removed the records that `at` knows of.
+    fn replacements(&self, mut at: KeysAt, mut gone: Vec<u64>) -> Result<Vec<LiveKey>, Failure> {
+        let mut keys = Vec::new();
+        for _ in 0..MAX_OVERTAKINGS {
+            if gone.is_empty() || !self.is_overtaken(&at)? {
+                return Ok(keys);
+            }
+            let snapshot = self.view().snapshot(at.isolation)?;
+            at = snapshot.keys_at()?;
+            for hash in std::mem::take(&mut gone) {
+                match snapshot.older(&at, hash)? {
+                    Some(latest) => keys.extend(latest),
+                    None => gone.push(hash),
+                }
+            }
+            // The later records of a live cluster were fetched just now, and its cleaner doesn't change the cache.
+            if self.partition.is_fetched_on_demand() {
+                return Ok(keys);
+            }
         }
-        let snapshot = self.view().snapshot(at.isolation)?;
-        let mut later = snapshot.keys_at()?;
-        later.bounds.start = later.bounds.start.max(at.bounds.end);
-        hashes
-            .iter()
-            .filter_map(|hash| snapshot.older(&later, *hash).map(Option::flatten).transpose())
-            .collect()
+        Err(self.partition.stale().into())
+    }
+
+    /// Whether the cleaner may have used records that `at` doesn't know of.
+    fn is_overtaken(&self, at: &KeysAt) -> Result<bool, LogError> {
+        if self.partition.is_fetched_on_demand() {
+            return Ok(self.partition.known_compaction().log_end.is_some_and(|end| end > at.bounds.end));
+        }
+        Ok(self.listed_anew().generation()? != at.generation)
     }
 
     /// Returns the key with this hash if its latest index entry is outside the visible range, but an earlier one is
