@@ -13,7 +13,6 @@
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
 //! | `cleaner` | how long a broker keeps the tombstones of a topic |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
-//! | `replicated` | where a partition ends for readers who want only replicated records |
 //! | [`listed`] | caches a partition's segments in bounded memory |
 //! | [`batches`] | reads the batches of a log, past damage |
 //! | [`segment`] | reads one `.log`, with its index as a hint |
@@ -44,7 +43,6 @@ pub(crate) mod pattern;
 pub mod problem;
 pub mod quick_summary;
 mod released;
-pub(crate) mod replicated;
 pub mod segment;
 pub mod sidecar;
 pub mod source;

@@ -482,7 +482,7 @@ impl Partition {
     }
 
     /// Returns when the broker wrote the checkpoint of the high watermark.
-    pub(in crate::log) fn high_watermark_time(&self) -> Option<SystemTime> {
+    pub(crate) fn high_watermark_time(&self) -> Option<SystemTime> {
         let file = self.shared.source.bound(&self.info, Bound::HighWatermark)?.file;
         Some(files::stat(&file).ok()?.state.modified)
     }

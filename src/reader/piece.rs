@@ -145,6 +145,7 @@ impl Piece {
         self.limit = self.limit.max(later);
         self.progress = Progress::Open;
         self.is_outdated = true;
+        self.is_end_checked = false;
         self.turn_bytes = None;
         None
     }

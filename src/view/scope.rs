@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use crate::log::partition::Partition;
-use crate::log::replicated::replicated_below;
 use crate::log::source::on_demand::Detail;
 use crate::units::Offset;
 
@@ -31,7 +30,7 @@ pub struct Scope {
 impl Scope {
     /// The offset before which readers stop, even if the log has more records.
     pub fn limit(self, partition: &Partition) -> Offset {
-        let mark = self.up_to_high_watermark.then(|| replicated_below(partition)).flatten();
+        let mark = self.up_to_high_watermark.then(|| partition.high_watermark()).flatten();
         mark.unwrap_or(Offset(i64::MAX))
     }
 }

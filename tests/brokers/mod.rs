@@ -13,6 +13,7 @@ mod failed_coordinators;
 mod formatters;
 mod groups;
 mod hanging_transactions;
+mod high_watermark;
 mod live;
 mod lost_replicas;
 mod oldest;

@@ -166,6 +166,19 @@ impl Partition {
         Some(offsets.get(&self.name).copied().unwrap_or(Offset(0)))
     }
 
+    /// Whether the cleaner has left traces that are quick to find. The leftovers of retention lie before the first segment.
+    pub(crate) fn shows_compaction(&self) -> Result<bool, LogError> {
+        let Some(first) = self.segments()?.first().cloned() else { return Ok(false) };
+        if self.cleaned_below() > Some(Offset(0)) || self.witnesses().last_leftover >= Some(first.base) {
+            return Ok(true);
+        }
+        match first.density() {
+            // The cleaner or retention is at work just now.
+            Err(LogError::Stale { .. }) => Ok(true),
+            density => Ok(first.len == 0 || density? == Density::Thinned),
+        }
+    }
+
     /// Returns the offsets that are lost behind the last batch. The log may have had still more.
     pub(crate) fn lost_end(&self) -> Result<Option<Gap>, LogError> {
         if let Some(lost) = self.lost_end_without_epochs()? {

@@ -18,6 +18,7 @@ pub struct Facts {
     /// The last timestamp of a time index on a disk, if the log agrees with it. It proves less than `largest`, so it is never saved.
     pub(in crate::log) checked_largest: OnceLock<Option<Timestamp>>,
     pub(in crate::log) density: OnceLock<Density>,
+    pub(in crate::log) lacks_offsets: OnceLock<bool>,
     /// All records, including those of aborted transactions.
     pub all: OnceLock<VisibleRecords>,
     /// The records without aborted transactions, once all transactions have ended.

@@ -309,6 +309,11 @@ impl Segment {
         Some(self.shared.source.state(&self.info)?.modified)
     }
 
+    /// When the log was written to or renamed last; `None` if it is gone. Unlike [`Self::modified`], the cleaner can't set this time back.
+    pub(crate) fn last_change(&self) -> Option<SystemTime> {
+        Some(self.shared.source.state(&self.info)?.changed)
+    }
+
     /// Whether a broker may be writing the last batch just now, see [`file_state::may_be_written`].
     pub fn may_be_written(&self) -> bool {
         may_be_written(&self.path)

@@ -59,6 +59,7 @@ impl Snapshot {
         self.with_keys(Index::Stored, |snapshot, entries| {
             snapshot.check_keys_from(ALL_OFFSETS.start, entries)?;
             let bounds = snapshot.bounds()?;
+            snapshot.check_keys_before(snapshot.limit())?;
             let end = bounds.end.min(snapshot.partition.log_end()?);
             Ok(KeysAt {
                 entries: entries.clone(),

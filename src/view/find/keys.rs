@@ -186,7 +186,10 @@ impl Snapshot {
             }
             match found {
                 Some(_) => snapshot.warn_of_mixed_replicas(),
-                None => snapshot.retry_if_overtaken(entries, wanted, &mut log_end)?,
+                None => {
+                    snapshot.retry_if_overtaken(entries, wanted, &mut log_end)?;
+                    snapshot.check_hidden_records(entries, wanted)?;
+                }
             }
             let from = found.as_ref().map_or(bounds.start, |(offset, _)| *offset);
             snapshot.fail_at_damage(from, snapshot.partition.log_end()?.min(bounds.end))?;
@@ -211,6 +214,17 @@ impl Snapshot {
             if entries.first_from(hash, Offset(0))?.is_some() {
                 self.partition.renew_end()?;
                 return Err(self.partition.stale().into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Obeys `on_damage` if a key has records only after the high watermark. The cleaner may have removed earlier ones in their favour.
+    fn check_hidden_records(&self, entries: &Entries, wanted: SearchedKey<'_>) -> Result<(), Failure> {
+        let limit = self.limit();
+        for hash in wanted.hashes() {
+            if limit < ALL_OFFSETS.end && entries.first_from(hash, limit)?.is_some() {
+                self.check_keys_before(limit)?;
             }
         }
         Ok(())

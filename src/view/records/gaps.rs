@@ -73,7 +73,7 @@ impl Snapshot {
     /// Returns the gaps at both ends of the log, and those that concern all of its records.
     pub(crate) fn gaps_around(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let mut gaps = self.gaps_before(wanted)?;
-        gaps.extend(self.gaps_after(wanted)?);
+        gaps.extend(self.losses_after(wanted)?);
         Ok(gaps)
     }
 
@@ -131,6 +131,12 @@ impl Snapshot {
 
     /// Returns the gaps that are cheap to find after reading.
     pub(crate) fn gaps_after(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let mut gaps = self.losses_after(wanted)?;
+        gaps.extend(self.doubt_about_end(wanted, self.limit())?);
+        Ok(gaps)
+    }
+
+    fn losses_after(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let partition = &self.partition;
         let mut gaps = partition.unanswered();
         if !partition.makes_segments() {

@@ -6,6 +6,7 @@
 //! | [`snapshot`] | a partition as one request sees it |
 //! | [`visible`] | turns a batch into its visible records |
 //! | `gaps` | the verdict on whether a range of offsets is whole |
+//! | `replicated` | the end for `up_to=high-watermark`, and whether the cleaner may have passed it |
 //! | `scan` | goes through the batches of a range of offsets, on one core or on all |
 //!
 //! `BatchReader::visit` is the only function of `view` that turns a batch into records for a file. Dumps don't use it, because they
@@ -20,6 +21,7 @@
 pub mod damage;
 pub(crate) mod gaps;
 pub mod partition_view;
+mod replicated;
 pub(crate) mod scan;
 pub mod snapshot;
 pub mod visible;

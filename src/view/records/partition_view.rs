@@ -49,6 +49,8 @@ pub struct PartitionView {
     shown_keys: OnceLock<Box<KeyIndex>>,
     /// Whether a look-up of a key has warned of the log's losses. Finding them takes far longer than a look-up.
     pub(in crate::view) has_warned_of_keys: AtomicBool,
+    /// The last checkpoint of the high watermark that readers have got although the cleaner may have passed it.
+    pub(super) doubted_end: Mutex<Option<Offset>>,
 }
 
 impl PartitionView {
@@ -69,6 +71,7 @@ impl PartitionView {
             keys,
             shown_keys: OnceLock::new(),
             has_warned_of_keys: AtomicBool::new(false),
+            doubted_end: Mutex::default(),
         }
     }
 

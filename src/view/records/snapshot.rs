@@ -243,9 +243,17 @@ impl Snapshot {
         }
     }
 
-    /// The offset before which readers stop, see [`Scope::limit`](crate::view::scope::Scope::limit).
+    /// The offset before which readers stop, see [`Scope::limit`](crate::view::scope::Scope::limit). Just after a compaction, this
+    /// may wait for the broker's next checkpoint.
     pub fn limit(&self) -> Offset {
-        *self.limit.get_or_init(|| self.scope.limit(&self.partition))
+        *self.limit.get_or_init(|| {
+            if !self.scope.up_to_high_watermark {
+                return Offset(i64::MAX);
+            }
+            // The segments must not be from a later compaction than the checkpoint. Their reader reports a failed listing.
+            let _ = self.listing();
+            self.settled_high_watermark().unwrap_or(Offset(i64::MAX))
+        })
     }
 
     /// The last stable offset under `read_committed`, otherwise `i64::MAX`.

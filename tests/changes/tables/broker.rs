@@ -1,8 +1,9 @@
-//! Appends, rolls and compacts one partition with a broker's file operations, and notes what it has written.
+//! Appends, rolls and compacts with a broker's file operations, and notes what it has written.
 //!
 //! A real cleaner makes a few passes a minute, and this one makes dozens a second. It removes a tombstone in the same pass as its value.
 //! Kafka takes two passes for that, but a slow reader may meet both.
 
+use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -16,16 +17,24 @@ use crate::common::batches::{Plan, encode};
 use crate::common::model::{Numbers, Segment, offset_index};
 use crate::common::shown::ShownRecord;
 
+pub const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+pub const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
+
+pub const PARTITIONS: usize = 2;
 /// The number of keys in each partition. Many get no record for 100 ms, so the law allows them only one value.
 pub const KEYS: usize = 150;
 
-/// The history of a partition. The broker adds each record before it writes the batch, and the end offsets after that.
+pub type Journals = [Mutex<Journal>; PARTITIONS];
+
+/// The history of a partition. The broker adds each record before it writes the batch, and the end offsets when readers can see them.
 #[derive(Debug, Default)]
 pub struct Journal {
     pub by_key: HashMap<String, Vec<Written>>,
     pub ends: Vec<(Instant, Ends)>,
     /// The cleaner may have removed records below this offset.
     pub cleaned_below: i64,
+    /// The last checkpoint of the high watermark. It is noted before it is written.
+    pub checkpoint: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +50,22 @@ pub struct Ends {
     pub stable: i64,
 }
 
-pub struct Partition<'a> {
+/// Says when records count as replicated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Replication {
+    /// The broker writes no checkpoints.
+    AtOnce,
+    /// The high watermark lags behind the log, and its checkpoint lags behind that. Readers stop at the checkpoint.
+    Lagging,
+}
+
+pub struct Broker<'a> {
+    data: PathBuf,
+    partitions: Vec<Partition<'a>>,
+    numbers: Numbers,
+}
+
+struct Partition<'a> {
     directory: PathBuf,
     number: usize,
     journal: &'a Mutex<Journal>,
@@ -51,6 +75,10 @@ pub struct Partition<'a> {
     end: i64,
     /// One for each transactional producer.
     open: [Option<Transaction>; 2],
+    replication: Replication,
+    high_watermark: i64,
+    /// The number of renamings after which the broker dies. Later operations don't reach the disk.
+    renamings_left: Cell<usize>,
 }
 
 struct PlannedSegment {
@@ -74,19 +102,101 @@ pub fn key_name(partition: usize, number: usize) -> String {
     format!("p{partition}-k{number}")
 }
 
+pub fn write_checkpoint(data: &Path, name: &str, offsets: &[(&str, usize, i64)]) {
+    let lines = offsets.iter().map(|(topic, partition, offset)| format!("{topic} {partition} {offset}\n"));
+    let new = data.join(format!("{name}.tmp"));
+    fs::write(&new, format!("0\n{}\n{}", offsets.len(), String::from_iter(lines))).unwrap();
+    fs::rename(new, data.join(name)).unwrap();
+}
+
+impl<'a> Broker<'a> {
+    pub fn new(data: &Path, journals: &'a Journals, replication: Replication, seed: u64) -> Self {
+        let new_partition = |(number, journal)| Partition::new(data, number, journal, replication, seed);
+        let partitions = journals.iter().enumerate().map(new_partition).collect();
+        let broker = Self { data: data.to_owned(), partitions, numbers: Numbers::new(seed) };
+        broker.write_high_watermarks();
+        broker
+    }
+
+    /// Appends to each partition. Now and then it rolls a log, compacts it, or writes a checkpoint.
+    pub fn step(&mut self) {
+        for number in 0..PARTITIONS {
+            let cleaned_below = self.partitions[number].cleaned_below();
+            self.partitions[number].step();
+            if self.is_dead() {
+                return;
+            }
+            if self.partitions[number].cleaned_below() > cleaned_below {
+                self.write_offsets(CLEANER_OFFSETS, Partition::cleaned_below);
+            }
+        }
+        if self.numbers.below(20) == 0 {
+            self.write_high_watermarks();
+        }
+    }
+
+    /// Lets the followers catch up.
+    pub fn replicate_all(&mut self) {
+        self.partitions.iter_mut().for_each(|partition| partition.high_watermark = partition.end);
+        self.write_high_watermarks();
+    }
+
+    /// Goes on until the cleaner of the first partition has renamed this many files.
+    pub fn die_after(mut self, renamings: usize) {
+        self.partitions[0].renamings_left.set(renamings);
+        while !self.is_dead() {
+            self.step();
+        }
+    }
+
+    fn is_dead(&self) -> bool {
+        self.partitions.iter().any(Partition::is_dead)
+    }
+
+    fn write_high_watermarks(&self) {
+        for partition in self.partitions.iter().filter(|one| one.replication == Replication::Lagging) {
+            partition.journal.lock().unwrap().checkpoint = Some(partition.high_watermark);
+        }
+        self.write_offsets(HIGH_WATERMARKS, |partition| partition.high_watermark);
+        self.partitions.iter().for_each(Partition::note_ends);
+    }
+
+    fn write_offsets(&self, name: &str, offset: fn(&Partition<'a>) -> i64) {
+        if self.partitions[0].replication == Replication::Lagging {
+            let offsets = self.partitions.iter().map(|partition| ("t", partition.number, offset(partition)));
+            write_checkpoint(&self.data, name, &Vec::from_iter(offsets));
+        }
+    }
+}
+
 impl<'a> Partition<'a> {
-    pub fn new(data: &Path, number: usize, journal: &'a Mutex<Journal>) -> Self {
+    fn new(
+        data: &Path,
+        number: usize,
+        journal: &'a Mutex<Journal>,
+        replication: Replication,
+        seed: u64,
+    ) -> Self {
         let directory = data.join(format!("t-{number}"));
         fs::create_dir(&directory).unwrap();
-        let numbers = Numbers::new(number as u64 + 1);
-        let mut partition =
-            Self { directory, number, journal, numbers, segments: Vec::new(), end: 0, open: [None; 2] };
+        let mut partition = Self {
+            directory,
+            number,
+            journal,
+            numbers: Numbers::new(seed * PARTITIONS as u64 + number as u64 + 1),
+            segments: Vec::new(),
+            end: 0,
+            open: [None; 2],
+            replication,
+            high_watermark: 0,
+            renamings_left: Cell::new(usize::MAX),
+        };
         partition.roll();
         partition
     }
 
     /// Appends a batch or a marker. Now and then it rolls the log or compacts it.
-    pub fn step(&mut self) {
+    fn step(&mut self) {
         let producer = self.numbers.below(self.open.len() + 1);
         let batch = match self.open.get(producer) {
             Some(Some(_)) if self.numbers.below(5) < 2 => self.marker(producer),
@@ -133,7 +243,18 @@ impl<'a> Partition<'a> {
         File::options().append(true).open(path).unwrap().write_all(&batch.plan.bytes()).unwrap();
         self.end = batch.plan.last + 1;
         self.segments.last_mut().unwrap().batches.push(batch);
-        let ends = Ends { log: self.end, stable: self.last_stable() };
+        match self.replication {
+            Replication::AtOnce => {
+                self.high_watermark = self.end;
+                self.note_ends();
+            }
+            Replication::Lagging if self.numbers.below(6) == 0 => self.high_watermark = self.end,
+            Replication::Lagging => {}
+        }
+    }
+
+    fn note_ends(&self) {
+        let ends = Ends { log: self.high_watermark, stable: self.last_stable() };
         self.journal.lock().unwrap().ends.push((Instant::now(), ends));
     }
 
@@ -169,13 +290,16 @@ impl<'a> Partition<'a> {
 
     /// The order is that of Kafka's `LocalLog.replaceSegments`.
     fn swap(&self, old: &[PlannedSegment], new: &PlannedSegment) {
+        if self.is_dead() {
+            return;
+        }
         let encoded = new.encoded();
         fs::write(self.path(new.base, "log.cleaned"), encoded.bytes()).unwrap();
         fs::write(self.path(new.base, "index.cleaned"), offset_index(&encoded, 3)).unwrap();
         self.rename(new.base, ".cleaned", ".swap");
         old.iter().for_each(|segment| self.rename(segment.base, "", ".deleted"));
         self.rename(new.base, ".swap", "");
-        for segment in old {
+        for segment in old.iter().filter(|_| !self.is_dead()) {
             fs::remove_file(self.path(segment.base, "log.deleted")).unwrap();
             fs::remove_file(self.path(segment.base, "index.deleted")).unwrap();
         }
@@ -183,6 +307,8 @@ impl<'a> Partition<'a> {
 
     fn rename(&self, base: i64, from: &str, to: &str) {
         for kind in ["log", "index"] {
+            let Some(left) = self.renamings_left.get().checked_sub(1) else { return };
+            self.renamings_left.set(left);
             let path = |suffix: &str| self.path(base, &format!("{kind}{suffix}"));
             fs::rename(path(from), path(to)).unwrap();
             // This gives readers a turn between any two steps.
@@ -191,7 +317,15 @@ impl<'a> Partition<'a> {
     }
 
     fn last_stable(&self) -> i64 {
-        self.open.iter().flatten().map(|transaction| transaction.first).min().unwrap_or(self.end)
+        self.open.iter().flatten().map(|transaction| transaction.first).fold(self.high_watermark, i64::min)
+    }
+
+    fn cleaned_below(&self) -> i64 {
+        self.journal.lock().unwrap().cleaned_below
+    }
+
+    fn is_dead(&self) -> bool {
+        self.renamings_left.get() == 0
     }
 
     fn active(&self) -> &PlannedSegment {

@@ -1,9 +1,9 @@
 //! Changes the log at the moments at which a random race hits only once in some 100,000 reads.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, SystemTime};
 
 use topicfs::fs::attributes::caching::ReadMode;
@@ -12,44 +12,36 @@ use topicfs::fs::names::node::{Node, ROOT_INO};
 use topicfs::log::append::lock::DirectoryLock;
 use topicfs::view::scope::{CHEAP_BYTES, Effort, Isolation};
 
+use super::broker::{HIGH_WATERMARKS, write_checkpoint};
+use super::replicated::WaitingCat;
 use crate::common::batches::plain_batch;
-use crate::common::clock::{outlast, wait_for_new_file_times};
+use crate::common::clock::wait_for_new_file_times;
 use crate::common::model::Directory;
-use crate::common::mounted;
+use crate::common::mounted::Mounted;
 use crate::common::shown::{self, ShownRecord};
 
 /// The positions and bytes that a mount stores in the kernel's page cache.
 type Stored = Arc<Mutex<Vec<(u64, Vec<u8>)>>>;
 
-fn batch(offset: i64, key: &str, value: &str) -> Vec<u8> {
+pub fn batch(offset: i64, key: &str, value: &str) -> Vec<u8> {
     plain_batch([ShownRecord::new(offset, 1_700_000_000_000, value).with_key(key)])
 }
 
 /// Has the keys `hot` and `cold` at the offsets 0 and 1.
-fn two_keys() -> Directory {
+pub fn two_keys() -> Directory {
     let directory = Directory::default();
     directory.write_segment(0, &[batch(0, "hot", "old"), batch(1, "cold", "kept")].concat());
     directory
 }
 
 /// Gives `hot` a new value at offset 2, rolls the log, and compacts it.
-fn replace_hot(directory: &Directory) {
+pub fn replace_hot(directory: &Directory) {
     wait_for_new_file_times();
     directory.write_segment(3, &[]);
     let cleaned = directory.file(0, "log.cleaned");
     fs::write(&cleaned, [batch(1, "cold", "kept"), batch(2, "hot", "new")].concat()).unwrap();
     File::open(&cleaned).unwrap().set_modified(SystemTime::now() - Duration::from_secs(1)).unwrap();
     fs::rename(cleaned, directory.file(0, "log")).unwrap();
-}
-
-fn write_checkpoint(directory: &Directory, name: &str, offset: i64) {
-    let new = directory.path().join(format!("{name}.tmp"));
-    fs::write(&new, format!("0\n1\nt 0 {offset}\n")).unwrap();
-    fs::rename(new, directory.path().join(name)).unwrap();
-}
-
-fn replicated(directory: &Directory, path: &str) -> (i32, String) {
-    mounted::run(&["cat", "-o", "up_to=high-watermark", directory.spec(), path])
 }
 
 /// Looks up each part of a path, as the kernel does. Returns the inode number.
@@ -78,34 +70,61 @@ fn a_last_stable_offset_is_not_paired_with_the_segments_of_a_later_compaction() 
 }
 
 #[test]
-fn a_key_outlives_a_compaction_beyond_the_checkpoint_of_the_high_watermark() {
-    let directory = two_keys();
-    write_checkpoint(&directory, "replication-offset-checkpoint", 2);
-    replace_hot(&directory);
-    write_checkpoint(&directory, "cleaner-offset-checkpoint", 3);
-    assert_eq!(replicated(&directory, "t/0/table.txt"), (0, "kept\nnew\n".to_owned()));
-    assert_eq!(replicated(&directory, "t/0/by-key/hot"), (0, "new".to_owned()));
-
-    // This offset lies beyond the active segment's base offset, so it belongs to another log.
-    directory.append(3, &batch(3, "cold", "not replicated"));
-    write_checkpoint(&directory, "replication-offset-checkpoint", 2);
-    write_checkpoint(&directory, "cleaner-offset-checkpoint", 4);
-    assert_eq!(replicated(&directory, "t/0/by-key/cold"), (0, "kept".to_owned()));
+fn a_listing_has_a_key_whose_record_is_replaced_after_it_has_begun() {
+    for path in ["t/0/by-key", "t/all@committed/by-key"] {
+        let directory = two_keys();
+        let Some(mounted) = Mounted::with(directory.path(), "by_key.listed") else { return };
+        let listing = fs::read_dir(mounted.path(path)).unwrap();
+        replace_hot(&directory);
+        let names = BTreeSet::from_iter(listing.map(|entry| entry.unwrap().file_name()));
+        assert_eq!(Vec::from_iter(names), ["README.txt", "cold", "hot"], "{path}");
+    }
 }
 
+/// A flag makes `cat` look up all its files before it plans any.
 #[test]
-fn a_reader_of_replicated_records_waits_for_a_checkpoint_while_the_cleaner_works() {
-    for name in ["cleaner-offset-checkpoint", "replication-offset-checkpoint"] {
+fn a_stream_reports_the_records_that_its_file_has_lost_since_the_look_up() {
+    const REMOVED: &str = "t/0: the record at offset 0 was removed before it was read";
+    const DELETED: &str = "retention has deleted the offsets 0..1";
+    const MOVED: &str = "retention has just moved the log start offset";
+    let delete_first: fn(&Directory) = |directory| directory.set_log_start(1);
+    let do_both: fn(&Directory) = |directory| {
+        replace_hot(directory);
+        directory.set_log_start(1);
+    };
+    let truncate: fn(&Directory) = |directory| directory.write_segment(0, &batch(0, "hot", "old"));
+    let cases = [
+        ("t/0/by-key/hot", replace_hot as fn(&Directory), (1, "", REMOVED)),
+        ("t/0/by-key/hot.txt", replace_hot, (1, "", REMOVED)),
+        ("t/0/by-offset/0", replace_hot, (1, "", REMOVED)),
+        ("t/0/by-key/cold.txt", replace_hot, (0, "kept\n", "")),
+        ("t/0/by-offset/0", delete_first, (1, "", DELETED)),
+        ("t/head-2", delete_first, (1, "kept\n", DELETED)),
+        ("t/0/by-offset/1", delete_first, (0, "kept\n", "")),
+        ("t/0/by-offset/1", truncate, (1, "", "t/0: the log was truncated")),
+        ("t/head-2", replace_hot, (0, "kept\nnew\n", "")),
+        ("t/head-2", do_both, (1, "", "stale file handle")),
+        ("t/log", do_both, (0, "kept\nnew\n", MOVED)),
+        ("t/table.txt", do_both, (0, "kept\nnew\n", MOVED)),
+    ];
+    for (path, change, (status, output, message)) in cases {
         let directory = two_keys();
         let _broker = DirectoryLock::acquire(directory.path()).unwrap();
-        write_checkpoint(&directory, "replication-offset-checkpoint", 2);
-        replace_hot(&directory);
-        thread::scope(|scope| {
-            let reader = scope.spawn(|| replicated(&directory, "t/0/table.txt"));
-            outlast(Duration::from_millis(300));
-            write_checkpoint(&directory, name, 3);
-            assert_eq!(reader.join().unwrap(), (0, "kept\nnew\n".to_owned()), "{name}");
-        });
+        // The look-up of this table waits for the next checkpoint.
+        write_checkpoint(directory.path(), HIGH_WATERMARKS, &[("gate", 0, 0)]);
+        fs::create_dir(directory.path().join("gate-0")).unwrap();
+        for base in [0, 1] {
+            fs::write(directory.path().join(format!("gate-0/{base:020}.log")), "").unwrap();
+        }
+        let cat = WaitingCat::start(&directory, &["--where", "true", path, "gate/0/table.txt"]);
+        wait_for_new_file_times();
+        change(&directory);
+        write_checkpoint(directory.path(), HIGH_WATERMARKS, &[]);
+        let (code, printed, said) = cat.outcome();
+        assert!(
+            (code, &*printed) == (status, output) && said.contains(message),
+            "{path}: {code} {printed} {said}"
+        );
     }
 }
 

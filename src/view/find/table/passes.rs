@@ -32,6 +32,9 @@ impl Table {
         if self.time.is_none() && (scan.retention == Retention::Skipped || is_fetched) {
             self.catch_up(scan, &lanes, findings)?;
         }
+        for lane in lanes.clone() {
+            self.ranges[lane].0.check_keys_before(findings[lane].offsets.end)?;
+        }
         let scanned = lanes.zip(continuities).map(|(lane, continuity)| Scanned {
             rows: RoaringTreemap::new(),
             undecided: std::mem::take(&mut findings[lane].undecided),
