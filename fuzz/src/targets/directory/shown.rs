@@ -164,6 +164,11 @@ pub fn check_problems(fs: &Fs, archive: &Archive) {
             assert!(has_logs || cause.starts_with("it has no segments"), "{line}");
             continue;
         }
+        // A doubt about the high watermark concerns all keys of the partition.
+        if (name, kind) == ("t-0", "gap") && cause.starts_with("keys may be missing") {
+            assert_eq!((position, length), ("position 0", "length 0"), "{line}");
+            continue;
+        }
         // Problems of checkpoints belong to the data directory, and those of unread or undecoded data to the whole
         // partition.
         let Some((_, file)) = archive.partition().find(|(known, _)| *known == name) else {
