@@ -16,12 +16,13 @@
 //! - A *lane* is the caller's number for a partition. Its *plan* has the offsets to read.
 //! - A *piece* is a range of these offsets, with a cursor.
 //! - In a *turn*, one thread reads a piece until its output is full. That bounds the memory.
-//! - A *round* gives each lane a turn, so that they share their round trips to a cluster.
+//! - A *round* gives each lane a turn, so that they share their round trips to a cluster. The receiver may *prolong* it
+//!   with further turns, so that the threads don't wait for each other at its end.
 //!
 //! For example, `topicfs cat data orders` merges 24 partitions by time. The plan of lane 3 has the offsets 0..50000. In round 1,
-//! its turn renders 0..250, which are 256 KiB. The receiver holds them until every lane has shown its first timestamp. Then it
-//! writes the oldest records while round 2 is read. If retention now deletes the offsets below 900, the next turn of lane 3
-//! reports a gap for 250..900, and goes on behind it.
+//! its turn renders 0..170, which are 170 KiB. The receiver holds them until every lane has shown its first timestamp. Then it
+//! writes the oldest records while the second turns are read. If retention now deletes the offsets below 900, the next turn of lane 3
+//! reports a gap for 170..900, and goes on behind it.
 //!
 //! `topicfs cat data orders/3` has only that lane. It is cut into pieces that each fill about one turn, and the receiver gets
 //! their turns in the order of the log.

@@ -154,6 +154,11 @@ impl Piece {
         self.progress == Progress::Open
     }
 
+    /// Whether the source has yet to learn which offsets come next. A new round tells it, for all its pieces in one request.
+    pub(crate) const fn needs_new_round(&self) -> bool {
+        self.turn_bytes.is_none()
+    }
+
     /// Whether the records come from a live cluster.
     pub(crate) fn is_fetched(&self) -> bool {
         self.snapshot.partition.makes_segments()

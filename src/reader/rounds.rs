@@ -34,6 +34,13 @@ pub(crate) trait Receiver<T>: Send {
         true
     }
 
+    /// Returns pieces that join a round near its end, so that the threads needn't wait for each other. The receiver may take them
+    /// from `returned`, whose pieces have had their turns. It must let the round end while any piece
+    /// [needs a new one](Piece::needs_new_round).
+    fn prolong(&mut self, _returned: &mut Vec<Piece>) -> Result<Vec<Piece>, Self::Error> {
+        Ok(Vec::new())
+    }
+
     /// Whether no more turns are wanted at all.
     fn is_done(&self) -> bool;
 }
@@ -71,14 +78,10 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
         work.fullness(&turn.output).inspect(|fullness| size.learn(turn.read_bytes, *fullness));
         (turn, warnings)
     };
-    let whole = std::mem::take(pieces).into_iter();
-    let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match work.order() {
-        Order::Consecutive => {
-            Box::new(whole.flat_map(|piece| piece.split(threads, size).take_while(is_wanted)))
-        }
-        Order::Interleaved => Box::new(whole),
-    };
-    let pass_on = |((mut turn, mut warnings), mut piece): ((Turn<_>, HeldWarnings), Piece)| {
+    let with_turn = |mut piece| (take_turn(&mut piece), piece);
+    let whole = std::mem::take(pieces);
+    let pass_on = |receiver: &mut R, pieces: &mut Vec<Piece>, taken: ((Turn<_>, HeldWarnings), Piece)| {
+        let ((mut turn, mut warnings), mut piece) = taken;
         let waits = work.order() == Order::Interleaved || piece.is_last && piece.is_fetched();
         while is_wanted(&piece) {
             // Only now have the other threads read all earlier parts of the log.
@@ -101,13 +104,39 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
         }
         Ok(())
     };
-    let ended =
-        crew.in_order(|| (), |()| parts.next(), |(), mut piece| (take_turn(&mut piece), piece), pass_on);
+    let ended = match work.order() {
+        Order::Consecutive => {
+            let mut parts =
+                whole.into_iter().flat_map(|piece| piece.split(threads, size).take_while(is_wanted));
+            let give = |taken| pass_on(receiver, pieces, taken);
+            crew.in_order(|| (), |()| parts.next(), |(), piece| with_turn(piece), give)
+        }
+        Order::Interleaved => {
+            // The pieces that didn't fit into this round come before a second turn of any other.
+            let has_all = later.is_empty();
+            let mut unfinished = count;
+            crew.each_with_sequels(whole, with_turn, |taken| {
+                pass_on(receiver, pieces, taken)?;
+                unfinished -= 1;
+                if !has_all || unfinished > crew.waiting {
+                    return Ok(Vec::new());
+                }
+                forget_released(opened);
+                let sequels = receiver.prolong(pieces).map_err(Some)?;
+                unfinished += sequels.len();
+                Ok(sequels)
+            })
+        }
+    };
     pieces.extend(later);
     pieces.retain(|piece| receiver.wants(piece.lane));
-    // Only a mount has caches to clear of the segments that were released.
-    opened.source.take_gone();
+    forget_released(opened);
     ended.err().flatten().map_or(Ok(()), Err)
+}
+
+/// Empties the list of released segments, which grows with the read. Only a mount has caches to clear of them.
+fn forget_released(opened: Opened<'_>) {
+    opened.source.take_gone();
 }
 
 /// Prepares long, whole partitions of a cluster's topic to be read one at a time. Returns false if the pieces are anything else.
@@ -147,7 +176,7 @@ fn announce_next(pieces: &[Piece]) -> usize {
         has_room || !piece.is_fetched()
     };
     let count = pieces.iter().take_while(fits).count();
-    let new = pieces[..count].iter().filter(|piece| piece.turn_bytes.is_none());
+    let new = pieces[..count].iter().filter(|piece| piece.needs_new_round());
     announce(new.map(|piece| (&*piece.snapshot.partition, piece.next_wanted())));
     count
 }

@@ -67,18 +67,40 @@ impl Crew {
         make: impl Fn(&mut W, T) -> R + Sync,
         mut give: impl FnMut(R) -> Result<(), E> + Send,
     ) -> Result<(), E> {
-        self.run(&new, &mut take, &make, &mut give)
+        self.run(usize::MAX, &new, &mut take, &make, &mut |result| give(result).map(|()| 0))
     }
 
-    /// Takes trait objects, so that it isn't compiled again for each closure. An item costs far more than an indirect call.
+    /// Like [`Self::each`], but `give` may return further items. They come after all others, and idle threads wait for them.
+    pub(crate) fn each_with_sequels<T: Send, R: Send, E: Send>(
+        self,
+        items: Vec<T>,
+        make: impl Fn(T) -> R + Sync,
+        mut give: impl FnMut(R) -> Result<Vec<T>, E> + Send,
+    ) -> Result<(), E> {
+        let count = items.len();
+        let items = Mutex::new(VecDeque::from(items));
+        let mut add_sequels = |result| {
+            let sequels = give(result)?;
+            let count = sequels.len();
+            items.lock().extend(sequels);
+            Ok(count)
+        };
+        self.run(count, &|| (), &mut |()| items.lock().pop_front(), &|(), item| make(item), &mut add_sequels)
+    }
+
+    /// `take` has at most `supply` items, and `give` returns how many it has added.
+    ///
+    /// This takes trait objects, so that it isn't compiled again for each closure. An item costs far more than an indirect call.
     fn run<W, T, R: Send, E: Send>(
         self,
+        supply: usize,
         new: &(dyn Fn() -> W + Sync),
         take: &mut (dyn FnMut(&mut W) -> Option<T> + Send),
         make: &(dyn Fn(&mut W, T) -> R + Sync),
-        give: &mut (dyn FnMut(R) -> Result<(), E> + Send),
+        give: &mut (dyn FnMut(R) -> Result<usize, E> + Send),
     ) -> Result<(), E> {
-        let state = QueueState { next: 0, due: 0, finished: VecDeque::new(), give: Some(give), ended: None };
+        let state =
+            QueueState { next: 0, due: 0, supply, finished: VecDeque::new(), give: Some(give), ended: None };
         let queue =
             ResultQueue { state: Mutex::new(state), moved: Condvar::new(), most: self.waiting.max(1) };
         let take = Mutex::new(take);
@@ -126,6 +148,8 @@ struct QueueState<R, G, E> {
     next: usize,
     /// The number of the item whose result is passed on next.
     due: usize,
+    /// No item has this number or a later one yet.
+    supply: usize,
     /// Has a place for the result of each item from `due` up to `next`.
     finished: VecDeque<Option<R>>,
     /// `None` while a thread is calling it.
@@ -134,14 +158,17 @@ struct QueueState<R, G, E> {
     ended: Option<Result<(), E>>,
 }
 
-impl<R, G: FnMut(R) -> Result<(), E>, E> ResultQueue<R, G, E> {
+impl<R, G: FnMut(R) -> Result<usize, E>, E> ResultQueue<R, G, E> {
     /// Waits until another item may be taken, and returns its number. Returns `None` if the work has ended.
     fn wait_for_room(&self) -> Option<usize> {
-        let is_full =
-            |state: &mut QueueState<R, G, E>| state.ended.is_none() && state.next - state.due >= self.most;
+        let must_wait = |state: &mut QueueState<R, G, E>| {
+            let unfinished = state.next - state.due;
+            let may_get_sequels = state.next == state.supply && unfinished > 0;
+            state.ended.is_none() && (unfinished >= self.most || may_get_sequels)
+        };
         let mut state = self.state.lock();
-        self.moved.wait_while(&mut state, is_full);
-        if state.ended.is_some() {
+        self.moved.wait_while(&mut state, must_wait);
+        if state.ended.is_some() || state.next == state.supply {
             return None;
         }
         state.next += 1;
@@ -162,8 +189,9 @@ impl<R, G: FnMut(R) -> Result<(), E>, E> ResultQueue<R, G, E> {
             state = self.state.lock();
             state.due += 1;
             state.finished.pop_front();
-            if given.is_err() {
-                state.ended = Some(given);
+            match given {
+                Ok(added) => state.supply += added,
+                Err(error) => state.ended = Some(Err(error)),
             }
             self.moved.notify_one();
         }
@@ -214,6 +242,25 @@ mod tests {
         CREW.each(&items, make, give).unwrap();
         assert_eq!(results, items.iter().map(|item| item * 2).collect::<Vec<_>>());
         assert_eq!(CREW.each(&[], |(): &()| (), |()| Err(())), Ok(()));
+    }
+
+    #[test]
+    fn sequels_come_after_all_earlier_items_until_an_error() {
+        let make = |item: u64| {
+            std::thread::sleep(Duration::from_micros(item * 7919 % 500));
+            item
+        };
+        for (failing, expected) in [(0, Ok(())), (70, Err(70))] {
+            let mut results = Vec::new();
+            // These are the nodes of a binary tree, level by level.
+            let give = |item| {
+                results.push(item);
+                let children = [2 * item, 2 * item + 1].into_iter().filter(|child| *child < 200);
+                if item == failing { Err(item) } else { Ok(children.collect()) }
+            };
+            assert_eq!(CREW.each_with_sequels(vec![1], make, give), expected);
+            assert_eq!(results, Vec::from_iter(1..=expected.err().unwrap_or(199)));
+        }
     }
 
     #[test]

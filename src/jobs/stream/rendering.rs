@@ -24,9 +24,9 @@ const ROUND_BYTES: usize = 32 << 20;
 const MIN_TURN_BYTES: usize = 8 << 10;
 const MAX_TURN_BYTES: usize = 2 << 20;
 /// Between two batches a turn ends sooner, since nothing has to be unpacked again.
-const USUAL_ROUND_BYTES: usize = 6 << 20;
+const USUAL_ROUND_BYTES: usize = 4 << 20;
 const MIN_USUAL_TURN_BYTES: usize = 16 << 10;
-/// Turns get this small with about 200 partitions. A single batch often exceeds that, so the number of waiting turns decides the memory.
+/// Turns get this small with 128 partitions. A single batch often exceeds that, so the number of waiting turns decides the memory.
 pub(super) const SMALL_TURN_BYTES: usize = 32 << 10;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
@@ -68,7 +68,7 @@ pub(super) struct TurnOutput {
     /// The markers, and the transactional batches that were not hidden. Only a split that trusts transaction indexes has them.
     pub(super) transactions: Vec<TxnEvent>,
     /// Has lent its memory to `text`. Memory that was just written out is still in the processor's cache.
-    lender: Buffer,
+    lender: Option<Buffer>,
     unfinished: Option<Offset>,
     turn_bytes: usize,
     max_bytes: usize,
@@ -90,8 +90,22 @@ impl TurnOutput {
 
     /// Frees the unused memory of a short output or a small turn, since many of them may wait. A long one keeps its buffer for a later turn.
     pub(super) fn shrink_if_short(&mut self) {
-        if self.text.len() < self.turn_bytes / 4 || self.turn_bytes <= SMALL_TURN_BYTES {
-            self.text.shrink_to_fit();
+        let len = self.text.len();
+        if len >= self.turn_bytes / 4 && self.turn_bytes > SMALL_TURN_BYTES {
+            return;
+        }
+        if len > MAX_TURN_BYTES {
+            return self.text.shrink_to_fit();
+        }
+        // A buffer that was shrunk would have to grow again in its next turn, which costs more than this copy.
+        let fitted = self.text.in_memory().clone();
+        self.return_buffer();
+        *self.text.in_memory() = fitted;
+    }
+
+    fn return_buffer(&mut self) {
+        if let Some(mut lender) = self.lender.take() {
+            std::mem::swap(self.text.in_memory(), &mut lender);
         }
     }
 
@@ -110,7 +124,7 @@ impl TurnOutput {
 
 impl Drop for TurnOutput {
     fn drop(&mut self) {
-        std::mem::swap(self.text.in_memory(), &mut self.lender);
+        self.return_buffer();
     }
 }
 
@@ -134,7 +148,7 @@ impl Work for RenderWork<'_> {
         TurnOutput {
             hits: Vec::new(),
             text,
-            lender,
+            lender: Some(lender),
             records: 0,
             newest: BEFORE_ALL,
             first_time: None,

@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use super::lanes::{Lane, Lanes};
 use super::last::{self, Reach};
 use super::merge::{Merge, OutputFile, Sink};
-use super::rendering::{RenderWork, Shape, TurnOutput};
+use super::rendering::{RenderWork, Shape, TurnOutput, turn_bytes};
 use super::request::{Request, Start};
 use super::tables::Tables;
 use super::verdict::Verdict;
@@ -51,6 +51,10 @@ struct StreamSession<'a> {
     ruled_out: HashSet<TopicPartition>,
     /// The numbers of the files whose scan has failed.
     failed_tables: HashSet<usize>,
+    /// The open pieces of the current wave that are in no round.
+    waiting: Vec<Piece>,
+    /// The number of turns that share the memory in that wave.
+    sharing: usize,
     has_caught_up: bool,
 }
 
@@ -115,6 +119,8 @@ pub(crate) fn run(
         failed: HashSet::new(),
         ruled_out,
         failed_tables: HashSet::new(),
+        waiting: Vec::new(),
+        sharing: 1,
         has_caught_up: false,
     };
     session.add_files(files, if let Start::After(count) = request.start { count } else { 0 });
@@ -382,25 +388,24 @@ impl StreamSession<'_> {
     }
 
     /// A partition that is ahead of the others gets no turn.
-    fn read_wave(&mut self, mut pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
+    fn read_wave(&mut self, pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
         // The pieces of one partition share the memory too, so that more threads take no more.
         let is_split = self.work.order == Order::Consecutive;
-        let lanes = pieces.len().max(if is_split { rounds::crew(self.opened, 1).waiting } else { 1 });
-        let work = RenderWork { sharing: Some(lanes), ..*self.work };
+        self.sharing = pieces.len().max(if is_split { rounds::crew(self.opened, 1).waiting } else { 1 });
+        self.waiting = pieces;
+        let work = RenderWork { sharing: Some(self.sharing), ..*self.work };
         let mut endless = Vec::new();
-        while !pieces.is_empty() && !self.is_done() {
-            pieces.retain(|piece| self.wants(piece.lane));
-            let with_room = pieces.iter().filter(|piece| self.merge.has_room(piece.lane, lanes)).count();
+        while !self.waiting.is_empty() && !self.is_done() {
+            let with_room = self.waiting.iter().filter(|piece| self.merge.has_room(piece.lane, self.sharing));
             // Each round starts threads and sends requests. A round for only a few partitions would cost more than their turns.
-            if with_room <= pieces.len() / 4 {
+            if with_room.count() <= self.waiting.len() / 4 {
                 self.write_due()?;
             }
-            let mut due =
-                Vec::from_iter(pieces.extract_if(.., |piece| self.merge.has_room(piece.lane, lanes)));
+            let mut due = self.take_due();
             rounds::round(self.opened, &work, &mut due, self)?;
             for piece in due {
                 match piece.progress {
-                    Progress::Open => pieces.push(piece),
+                    Progress::Open => self.waiting.push(piece),
                     Progress::Done | Progress::Unanswered if piece.offsets().end == NO_END => {
                         endless.push(piece.renewed());
                     }
@@ -410,6 +415,21 @@ impl StreamSession<'_> {
         }
         self.write_due()?;
         Ok(endless)
+    }
+
+    /// Takes the waiting pieces whose lanes have room for another turn. It drops those that are no longer wanted.
+    fn take_due(&mut self) -> Vec<Piece> {
+        let mut waiting = std::mem::take(&mut self.waiting);
+        waiting.retain(|piece| self.wants(piece.lane));
+        let due =
+            Vec::from_iter(waiting.extract_if(.., |piece| self.merge.has_room(piece.lane, self.sharing)));
+        self.waiting = waiting;
+        due
+    }
+
+    /// Whether the command reads up to the ends, and stops there.
+    const fn reads_to_ends(&self) -> bool {
+        self.request.limit == u64::MAX && !self.request.follows
     }
 
     fn write_due(&mut self) -> anyhow::Result<()> {
@@ -468,8 +488,8 @@ impl Receiver<TurnOutput> for StreamSession<'_> {
         }
         let step = Step::of(piece, &turn);
         // The last turn of a round makes all of its records due. The other threads would wait if they were written at once.
-        let reads_all = self.request.limit == u64::MAX && !self.request.follows;
-        let most_bytes = if reads_all { turn.output.text.len().max(MIN_WRITE_BYTES) } else { usize::MAX };
+        let most_bytes =
+            if self.reads_to_ends() { turn.output.text.len().max(MIN_WRITE_BYTES) } else { usize::MAX };
         self.merge.add(piece.lane, turn.output, step);
         if piece.progress == Progress::Failed {
             self.failed.insert(piece.lane);
@@ -482,6 +502,23 @@ impl Receiver<TurnOutput> for StreamSession<'_> {
         }
         // New records are merged when their round has ended.
         if self.has_caught_up { Ok(()) } else { self.write_some(most_bytes) }
+    }
+
+    /// A command that may stop early reads no more than its rounds need.
+    fn prolong(&mut self, returned: &mut Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
+        if !self.reads_to_ends() {
+            return Ok(Vec::new());
+        }
+        self.waiting.extend(returned.extract_if(.., |piece| piece.is_open()));
+        if self.waiting.iter().any(Piece::needs_new_round) {
+            return Ok(Vec::new());
+        }
+        let due = self.take_due();
+        if !due.is_empty() {
+            return Ok(due);
+        }
+        self.write_some(turn_bytes(self.sharing).max(MIN_WRITE_BYTES))?;
+        Ok(self.take_due())
     }
 
     fn wants(&self, lane: usize) -> bool {
