@@ -284,6 +284,44 @@ fn warnings_come_in_the_order_of_the_log_with_any_number_of_threads() {
     }
 }
 
+/// The topic has several turns for each partition. Rounds that ended after these would each start their threads again.
+#[test]
+fn a_merge_keeps_its_threads_and_its_order_with_uneven_partitions() {
+    const RECORDS: i64 = 12_000;
+    if !has("strace") {
+        return;
+    }
+    for seed in 0..scaled(6) {
+        let numbers = &mut Numbers::new(seed);
+        let partitions = 2 + numbers.below(12);
+        let mut logs = vec![(0, Vec::new()); partitions];
+        let mut expected = String::new();
+        for time in 0..RECORDS {
+            let value = format!("{time:03000}");
+            expected += &format!("{value}\n");
+            // The first partitions get most of the records.
+            let (offset, log) = &mut logs[numbers.below(partitions).min(numbers.below(partitions))];
+            log.extend(plain_batch([ShownRecord::new(*offset, 1_700_000_000_000 + time, value)]));
+            *offset += 1;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        for (number, (_, log)) in logs.iter().enumerate() {
+            let partition = directory.path().join(format!("data/t-{number}"));
+            fs::create_dir_all(&partition).unwrap();
+            fs::write(partition.join(format!("{:020}.log", 0)), log).unwrap();
+        }
+        let threads = 2 + numbers.below(7);
+        let script = format!(
+            "TOPICFS_THREADS={threads} strace -f -qq -e trace=prctl -o calls topicfs cat data t > output && grep -c 'side by side' calls"
+        );
+        let (status, started, said) = bash(directory.path(), &script);
+        let output = fs::read_to_string(directory.path().join("output")).unwrap();
+        assert!(status == 0 && output == expected, "seed {seed}: {said}");
+        // The threads are started for the plans, and for the reading.
+        assert!(started.trim().parse::<usize>().unwrap() <= 3 * (threads - 1), "seed {seed}: {started}");
+    }
+}
+
 #[test]
 #[ignore = "a long load"]
 fn more_threads_hold_no_more_output() {
