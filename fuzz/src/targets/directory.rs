@@ -44,10 +44,14 @@ impl Settings {
         self.0[0] & 2 != 0
     }
 
+    fn up_to(self) -> UpTo {
+        if self.0[0] & 8 == 0 { UpTo::LogEnd } else { UpTo::HighWatermark }
+    }
+
     fn options(self) -> Options {
         let topic = TopicOptions {
             from: if self.0[0] & 4 == 0 { From::LogStart } else { From::FirstSegment },
-            up_to: if self.0[0] & 8 == 0 { UpTo::LogEnd } else { UpTo::HighWatermark },
+            up_to: self.up_to(),
             formats_listed: ["txt", "jsonl", "tsv", "log"].map(str::to_owned).to_vec(),
             tail_records: TAIL as u64,
             by_key_listed: true,
@@ -136,7 +140,7 @@ fn check_views(tree: &Tree, archive: &Archive, settings: Settings, sound: &Sound
     let offsets: HashSet<i64> = all.records.iter().map(|record| record.offset).collect();
     assert!(committed.records.iter().all(|record| offsets.contains(&record.offset)));
     shown::check_files(&fs, archive);
-    shown::check_problems(&fs, archive);
+    shown::check_problems(&fs, archive, settings.up_to());
     let topic = TopicChoices { on_damage: Some(OnDamage::Error), ..options.topic };
     let strict = open(&Options { topic, ..options }).expect("it was opened before");
     shown::check_strict(&strict, &all);

@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
+use topicfs::fs::options::UpTo;
 use topicfs::view::scope::Effort;
 
 use super::{Sound, TAIL};
@@ -148,7 +149,7 @@ pub fn check_files(fs: &Fs, archive: &Archive) {
 }
 
 /// Checks `problems`: every position must lie inside the named file.
-pub fn check_problems(fs: &Fs, archive: &Archive) {
+pub fn check_problems(fs: &Fs, archive: &Archive, up_to: UpTo) {
     let text = String::from_utf8(read(fs, "t/0/problems")).expect("problems is text");
     for line in text.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
@@ -166,6 +167,7 @@ pub fn check_problems(fs: &Fs, archive: &Archive) {
         }
         // A doubt about the high watermark concerns all keys of the partition.
         if (name, kind) == ("t-0", "gap") && cause.starts_with("keys may be missing") {
+            assert_eq!(up_to, UpTo::HighWatermark, "{line}");
             assert_eq!((position, length), ("position 0", "length 0"), "{line}");
             continue;
         }
