@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use crate::storage::files::directory_of;
 
+const MOUNTINFO: &str = "/proc/self/mountinfo";
+
 /// A line of mountinfo.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
@@ -30,7 +32,7 @@ pub struct Mounts(Vec<Mount>);
 impl Mounts {
     /// Reads the current mounts.
     pub fn read() -> io::Result<Self> {
-        Ok(Self::parse(&std::fs::read("/proc/self/mountinfo")?))
+        Ok(Self::parse(&std::fs::read(MOUNTINFO)?))
     }
 
     /// Parses mountinfo. Malformed lines are skipped.
@@ -46,6 +48,25 @@ impl Mounts {
     /// The mount that contains `path`.
     pub fn containing(&self, path: &Path) -> Option<&Mount> {
         path.ancestors().find_map(|ancestor| self.at(ancestor))
+    }
+}
+
+/// Tells a mount from a later one at the same path. The kernel reuses the id at once after an unmount. But it reuses the device
+/// number only when the file system has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct MountIdentity {
+    id: u64,
+    device: Vec<u8>,
+}
+
+impl MountIdentity {
+    /// Returns that of the visible mount whose mountpoint is exactly `path`.
+    pub(super) fn at(path: &Path) -> io::Result<Option<Self>> {
+        let of_line = |line: &[u8]| {
+            let id = parse_line(line).filter(|mount| mount.point == path)?.id;
+            Some(Self { id, device: line.split(|byte| *byte == b' ').nth(2)?.to_vec() })
+        };
+        Ok(std::fs::read(MOUNTINFO)?.rsplit(|byte| *byte == b'\n').find_map(of_line))
     }
 }
 

@@ -16,7 +16,7 @@ use rustix::fs::CWD;
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, OpenTreeFlags, mount_remount, open_tree};
 
-use super::mountinfo::Mounts;
+use super::mountinfo::MountIdentity;
 use super::unmount::{self, UnmountMode, one_line};
 use super::{FIRST_REPLY_TIMEOUT, FS_TYPE, MountError, sys};
 use crate::fuse::request_threads;
@@ -63,11 +63,11 @@ enum Event {
     Ended(io::Result<()>),
 }
 
-/// Unmounts one mount. The id ensures that it never unmounts a later mount at the same path.
+/// Unmounts one mount. The identity ensures that it never unmounts a later mount at the same path.
 #[derive(Clone)]
 pub struct Unmounter {
     path: PathBuf,
-    id: u64,
+    identity: Option<MountIdentity>,
     /// Ends reads of `follow` files, which would otherwise keep the mount busy for ever.
     end_follows: Arc<dyn Fn() + Send + Sync>,
 }
@@ -110,11 +110,8 @@ pub fn mount<F: Filesystem>(
     // hit another mount.
     thread::spawn(move || ended.send(Event::Ended(session.join())));
 
-    let id = Mounts::read()
-        .ok()
-        .and_then(|mounts| mounts.at(&plan.path).map(|mount| mount.id))
-        .unwrap_or_default();
-    let unmounter = Unmounter { path: plan.path.clone(), id, end_follows: Arc::new(end_follows) };
+    let identity = MountIdentity::at(&plan.path).unwrap_or_default();
+    let unmounter = Unmounter { path: plan.path.clone(), identity, end_follows: Arc::new(end_follows) };
     let keep = if plan.is_writable { view_of } else { keep_writable };
     let writable = match has_views.then(|| keep(&plan.path)).transpose() {
         Ok(writable) => writable,
@@ -221,7 +218,7 @@ impl Unmounter {
     }
 
     fn is_mounted(&self) -> io::Result<bool> {
-        Ok(Mounts::read()?.at(&self.path).is_some_and(|mount| mount.id == self.id))
+        Ok(self.identity.is_some() && MountIdentity::at(&self.path)? == self.identity)
     }
 
     /// Starts a thread that notices when the file system is unmounted, even if files are still open.
@@ -255,7 +252,10 @@ impl Unmounter {
 
 impl fmt::Debug for Unmounter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Unmounter").field("path", &self.path).field("id", &self.id).finish_non_exhaustive()
+        f.debug_struct("Unmounter")
+            .field("path", &self.path)
+            .field("identity", &self.identity)
+            .finish_non_exhaustive()
     }
 }
 

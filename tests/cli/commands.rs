@@ -333,6 +333,23 @@ fn a_mount_that_ends_does_not_unmount_its_successor() {
     assert_eq!(second.end().code(), Some(0));
 }
 
+/// The kernel gives the successor the same mount id, unless another mount takes it first.
+#[test]
+fn a_mount_that_has_missed_its_unmount_does_not_take_its_successor_for_itself() {
+    let Some(setup) = MountSetup::new() else { return };
+    let mut first = setup.mount_in_foreground();
+    first.signal("STOP");
+    // `topicfs umount` would wait for an answer of the stopped process.
+    let unmounted = Command::new("fusermount3").arg("-uz").arg(&setup.mountpoint).output().unwrap();
+    assert!(unmounted.status.success(), "{unmounted:?}");
+    let mut second = setup.mount_in_foreground();
+    first.signal("CONT");
+    assert_eq!(first.end().code(), Some(0));
+    assert_eq!(setup.mounts(), 1);
+    second.signal("TERM");
+    assert_eq!(second.end().code(), Some(0));
+}
+
 #[test]
 fn the_mount_helper_accepts_the_arguments_of_mount_8() {
     let Some(setup) = MountSetup::new() else { return };
