@@ -1,4 +1,4 @@
-//! Sets `TOPICFS_BUILD` to the commit and the features of this build, for `topicfs --version`. Chooses how a debug
+//! Sets `TOPICFS_BUILD` to the commit of this build, for `topicfs --version`. Chooses how a debug
 //! build is linked.
 
 use std::path::Path;
@@ -10,10 +10,8 @@ fn main() {
     // Only releases name their commit. Other builds would have to be compiled again after each commit.
     let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let commit = if is_release { packaged_commit().or_else(checked_out_commit) } else { None };
-    let features = env::var("CARGO_CFG_FEATURE").unwrap_or_default();
-    let features = if features.is_empty() { "none" } else { &features };
     let commit = commit.as_deref().unwrap_or("unknown");
-    println!("cargo::rustc-env=TOPICFS_BUILD=commit {commit}, features: {features}");
+    println!("cargo::rustc-env=TOPICFS_BUILD=commit {commit}");
     if !is_release {
         link_at_fixed_address();
     }

@@ -6,7 +6,7 @@
 DIR must be on a real disk and should be empty. The commands run ROUNDS times (default 5), alternately. The script prints medians and ratios for:
 
 * a file of MB (default 1024) with lines of 1 KiB, written to `append` by dd in writes of 128 KiB and 1 MiB. There are two file systems to compare with
-  (examples/null_fuse.rs). The first only writes the data to a file in DIR, which shows the upper limit. The second also writes as many bytes as the headers of
+  (benches/programs/null_fuse.rs). The first only writes the data to a file in DIR, which shows the upper limit. The second also writes as many bytes as the headers of
   batches have, which shows the cost of the format.
 * `cat FILE > append`, and the same with the first file system
 * 200,000 lines of 101 bytes, one per write, and the same with the first file system

@@ -4,13 +4,13 @@
   benches/fast.py DIR [ROUNDS [SECTION...]]
 
 make-data.sh must have filled DIR. Other data is created there and kept. Everything is in the page cache. Each section runs its readers once to warm up, then ROUNDS
-times (default 5), alternately. It prints medians, ranges and ratios. "Null" is a FUSE file system that returns constant bytes (examples/null_fuse.rs).
+times (default 5), alternately. It prints medians, ranges and ratios. "Null" is a FUSE file system that returns constant bytes (benches/programs/null_fuse.rs).
 
   direct    `log` of `kib` and `small`, with reads of 128 KiB (cat) and 1 MiB (dd), and files in `segments/`. Compared with null, from a processor's cache and from
             memory, with ext4, and with `passthrough=always`.
   cached    a range of old records, read for the second time. Compared with null in the page cache, and with ext4.
   codecs    `json-lz4` and `json-zstd`, with `topicfs cat` and through the mount. Compared with the mere decompression of the same batches on two threads
-            (examples/decompress.rs).
+            (benches/programs/decompress.rs).
   jsonl     `log.jsonl` of `json-none` on one processor, in bytes of output
   first     the first measurement of partitions, in bytes of source
   readers   32 simultaneous readers of `log`, of one file and of 12 partitions. Compared with one reader.

@@ -10,7 +10,7 @@ DIR/growth-length.svg, -segments.svg, -readers.svg and -batches.svg.
 Everything is in the page cache and measured ROUNDS times (default 3). Results are medians. Measurements that are compared with each other run alternately. If one takes
 more than 10 s, it runs only once. The kinds are:
 
-* length: partitions of the given GiB in segments of 1 GiB (`examples/sparse_log.rs`). Most of the data are zeros, which take no space on disk. The script reads the
+* length: partitions of the given GiB in segments of 1 GiB (`benches/programs/sparse_log.rs`). Most of the data are zeros, which take no space on disk. The script reads the
   records of 1 KiB among them.
 * segments: the same 316 MB in different numbers of segments, which are copies of one. The smallest have one batch with three records. topicfs saves no
   measurements of segments below 1 MiB (in runs with 1,000 and more segments), so it measures these again after each mount.
@@ -42,7 +42,7 @@ here = os.path.dirname(os.path.abspath(__file__))
 topicfs = os.environ.get("TOPICFS", "topicfs")
 examples = os.environ.get("EXAMPLES", os.path.join(here, "../target/release/examples"))
 MIB, KIB = 1 << 20, 1 << 10
-OF_SEGMENT, SMALL = 2048, 512  # as in examples/sparse_log.rs: the records of a segment, and how many at its start are small, at least
+OF_SEGMENT, SMALL = 2048, 512  # as in benches/programs/sparse_log.rs: the records of a segment, and how many at its start are small, at least
 KINDS = ["length", "segments", "readers", "batches"]
 
 

@@ -3,12 +3,12 @@
 
   benches/lookups.py DIR [COUNT [SEGMENTS [MIB]]]
 
-DIR gets a partition of SEGMENTS (default 1000) segments with MIB (default 100) MiB each (DIR/data, which is kept for later runs). `examples/sparse_log.rs` creates it.
+DIR gets a partition of SEGMENTS (default 1000) segments with MIB (default 100) MiB each (DIR/data, which is kept for later runs). `benches/programs/sparse_log.rs` creates it.
 By default it has 98 GiB, most of which are records with 1 MiB of zeros, so that it takes 2 GiB on disk. The script looks up the records of 1 KiB.
 
 It does COUNT (default 1000) look-ups of each kind, each of another random record:
 
-* warm: the second time in the same order. For comparison, the same loop runs on a FUSE file system that answers at once (`examples/null_fuse.rs`), with the same flags and
+* warm: the second time in the same order. For comparison, the same loop runs on a FUSE file system that answers at once (`benches/programs/null_fuse.rs`), with the same flags and
   with names that are new to the kernel, and on files in tmpfs, which shows the cost of the loop itself.
 * cold: fifty of each kind. Before each, the partition's files are removed from the page cache. The mount keeps running with its memory.
 
@@ -28,7 +28,7 @@ import time
 
 topicfs = os.environ.get("TOPICFS", "topicfs")
 examples = os.environ.get("EXAMPLES", os.path.join(os.path.dirname(os.path.abspath(__file__)), "../target/release/examples"))
-# As in examples/sparse_log.rs: the records of a segment, how many at its start are small (at least), and the timestamps.
+# As in benches/programs/sparse_log.rs: the records of a segment, how many at its start are small (at least), and the timestamps.
 OF_SEGMENT, SMALL, BEGIN_MS, STEP_MS = 2048, 512, 1_700_000_000_000, 100
 RECORD = 1024
 

@@ -15,7 +15,7 @@
 //!
 //! Missing records are an [`Error`], unless the program asks for [`Selection::skip_gaps`].
 //!
-//! The modules are the internal layers, so this documentation hides them. Their released items keep working.
+//! The modules are the internal layers, and are private.
 //! Each layer imports only from those after it, which `tests/tidy.rs` checks:
 //!
 //! ```text
@@ -23,34 +23,32 @@
 //! mount      mount > fuse > fs
 //! source     opened
 //! records    query > input > view > decode
-//! Kafka      inspect > write > catalog > live > log
+//! Kafka      inspect > write > catalog > live > archive > log
 //! access     storage > client > net
 //! basics     format > threads > units
 //! ```
 
+// Without the door for tests, most `pub` items are unreachable. That build is made to find unused code.
+#![cfg_attr(not(feature = "internals"), expect(unreachable_pub, reason = "`internals` reaches these items"))]
+
+mod archive;
 mod catalog;
-#[doc(hidden)]
-pub mod cli;
-#[doc(hidden)]
-pub mod client;
-#[doc(hidden)]
-pub mod config;
-#[doc(hidden)]
-pub mod decode;
-#[doc(hidden)]
-pub mod format;
-#[doc(hidden)]
-pub mod fs;
-#[doc(hidden)]
-pub mod fuse;
+mod cli;
+mod client;
+mod config;
+mod decode;
+mod format;
+mod fs;
+mod fuse;
 mod input;
 mod inspect;
+#[cfg(feature = "internals")]
+#[doc(hidden)]
+pub mod internals;
 mod jobs;
 mod live;
-#[doc(hidden)]
-pub mod log;
-#[doc(hidden)]
-pub mod mount;
+mod log;
+mod mount;
 mod net;
 mod opened;
 mod query;
@@ -65,14 +63,14 @@ mod size;
 mod skipping;
 mod storage;
 mod threads;
-#[doc(hidden)]
-pub mod units;
-#[doc(hidden)]
-pub mod view;
+mod units;
+mod view;
 mod write;
 
-#[doc(inline)]
-pub use crate::log::gap::{Cause, Gap};
+// `src/main.rs` is a crate of its own, so it needs this one export.
+#[doc(hidden)]
+pub use cli::main;
+pub use log::gap::{Cause, Gap};
 pub use reader::error::Error;
 pub use reader::record::Record;
 pub use reader::topics::{Outcome, Selection, Topics};

@@ -1,5 +1,5 @@
 //! The `topicfs` command.
 
 fn main() -> std::process::ExitCode {
-    topicfs::cli::main()
+    topicfs::main()
 }

@@ -97,12 +97,6 @@ impl Period {
     pub fn overlaps(self, smallest: Timestamp, largest: Timestamp) -> bool {
         smallest < self.to && self.from <= largest
     }
-
-    #[doc(hidden)]
-    #[deprecated = "use `overlaps`"]
-    pub fn touches(self, smallest: Timestamp, largest: Timestamp) -> bool {
-        self.overlaps(smallest, largest)
-    }
 }
 
 /// The number of a leader's term (KIP-101). Batches store it since magic 2.
@@ -114,7 +108,7 @@ pub struct LeaderEpoch(pub i32);
 pub struct ProducerId(pub i64);
 
 /// A partition's number in its topic, counted from 0.
-pub type PartitionId = i32;
+pub(crate) type PartitionId = i32;
 
 /// A partition of a topic, displayed as `orders-3`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

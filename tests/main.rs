@@ -30,7 +30,6 @@ mod manual;
 mod metadata;
 mod mount;
 mod questions;
-mod released_methods;
 mod repair;
 mod schemas;
 mod search;

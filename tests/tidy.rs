@@ -8,17 +8,18 @@ use std::path::{Path, PathBuf};
 use crate::cli::cookbook::document;
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 23] = [
+const LAYERS: [&str; 24] = [
     "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "opened", "query", "input", "view", "decode",
-    "inspect", "write", "catalog", "live", "log", "storage", "client", "net", "format", "threads", "units",
+    "inspect", "write", "catalog", "live", "archive", "log", "storage", "client", "net", "format", "threads",
+    "units",
 ];
 
 /// No layer of one group may import from the other group. So a backup or a search doesn't depend on the file system.
 const APART: [&[&str]; 2] = [&["jobs", "reader", "config"], &["mount", "fuse", "fs"]];
 
 /// The parts of `view`. Each may only import from itself and the ones before it.
-const VIEW: [&str; 10] =
-    ["formats", "error", "scope", "caches", "dump", "records", "files", "find", "reports", "released"];
+const VIEW: [&str; 9] =
+    ["formats", "error", "scope", "caches", "dump", "records", "files", "find", "reports"];
 
 /// The same for `query`.
 const QUERY: [&str; 3] = ["condition", "columns", "search"];
@@ -71,7 +72,7 @@ fn a_module_imports_only_from_modules_to_its_right() {
     let mut wrong = Vec::new();
     for (path, text) in sources() {
         // The tests of `live` open their cluster through the catalog, as the program does.
-        let is_exempt = path.ends_with("released.rs") || path == Path::new("live/tests.rs");
+        let is_exempt = path == Path::new("live/tests.rs");
         let Some(own) = layer_of(&path).filter(|_| !is_exempt) else { continue };
         for (number, line) in text.lines().enumerate().filter(|(_, line)| line.contains("crate::")) {
             let code = line.split("//").next().unwrap_or_default();
@@ -98,45 +99,23 @@ fn the_documents_and_the_folders_have_the_same_layers() {
         assert_eq!(words.filter(|word| *word != ">").collect::<Vec<_>>(), LAYERS, "{name}");
     }
     for (path, _) in sources() {
-        let is_root = path == Path::new("lib.rs") || path == Path::new("main.rs");
+        let is_root = ["lib.rs", "main.rs", "internals.rs"].iter().any(|name| path == Path::new(name));
         assert!(is_root || layer_of(&path).is_some(), "{} is in no layer", path.display());
     }
 }
 
-/// Returns the paths that the files `released.rs` keep, such as `crate::log::append`.
-fn released_paths() -> Vec<String> {
-    let mut paths = Vec::new();
-    for (path, text) in sources().iter().filter(|(path, _)| path.ends_with("released.rs")) {
-        let module = path.parent().expect("a folder").to_string_lossy().replace('/', "::");
-        let exports = text.split("\npub use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0));
-        let modules = text.split("\npub mod ").skip(1).filter_map(|rest| Some(rest.split_once(' ')?.0));
-        for item in exports.chain(modules).flat_map(expand) {
-            let name = item.rsplit([':', ' ']).next().expect("a name");
-            paths.push(format!("crate::{module}::{name}"));
-        }
-    }
-    paths
-}
-
 #[test]
-fn the_library_uses_no_path_that_is_kept_for_released_programs() {
-    let released = released_paths();
-    assert!(released.iter().any(|path| path == "crate::log::source::cluster"), "{released:?}");
-    let mut wrong = Vec::new();
+fn only_the_root_and_the_door_for_tests_are_public() {
+    let root = document("src/lib.rs");
+    assert_eq!(
+        Vec::from_iter(root.lines().filter(|line| line.starts_with("pub mod"))),
+        ["pub mod internals;"]
+    );
     for (path, text) in sources() {
-        let trees = text.split("use ").filter(|rest| rest.starts_with("crate::"));
-        let imported = trees.filter_map(|rest| rest.split_once(';')).flat_map(|(tree, _)| expand(tree));
-        let words = text.split(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter));
-        for used in imported.chain(words.filter(|word| word.starts_with("crate::")).map(str::to_owned)) {
-            let is_below = |old: &String| {
-                used.strip_prefix(old).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', ' ']))
-            };
-            if released.iter().any(is_below) {
-                wrong.push(format!("{} uses {used}", path.display()));
-            }
-        }
+        let is_root = path == Path::new("lib.rs");
+        assert!(is_root || !text.contains("doc(hidden)"), "{} hides an item", path.display());
+        assert!(!text.contains("#[deprecated"), "{} keeps an item for old programs", path.display());
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 /// Splits `a::{b, c::{d, e}}` into whole paths.
@@ -156,7 +135,7 @@ fn expand(tree: &str) -> Vec<String> {
     items.flat_map(expand).map(|item| format!("{}{item}", prefix.trim())).collect()
 }
 
-/// Returns the modules that each module imports from. Tests and hidden re-exports of released paths don't count.
+/// Returns the modules that each module imports from. Tests don't count.
 fn imports() -> BTreeMap<String, BTreeSet<String>> {
     let name = |path: &Path| {
         path.to_string_lossy().trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::")
@@ -167,10 +146,6 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
         let lines: Vec<_> =
             code.lines().map(|line| line.split("//").next().unwrap_or_default().trim()).collect();
         let code = lines.join("\n").replace("(in crate", "(");
-        let mut parts = code.split("#[doc(hidden)]\npub use ");
-        let first = parts.next();
-        let code: String =
-            first.into_iter().chain(parts.filter_map(|part| Some(part.split_once(';')?.1))).collect();
         let statements = code
             .split("use ")
             .skip(1)
@@ -194,7 +169,7 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
         };
         paths.filter_map(resolve).collect()
     };
-    let is_exempt = |module: &str| module.split("::").any(|part| part == "tests" || part == "released");
+    let is_exempt = |module: &str| module.split("::").any(|part| part == "tests" || part == "internals");
     let kept = modules.iter().filter(|(module, _)| !is_exempt(module));
     kept.map(|(module, text)| (module.clone(), imports_of(module, text))).collect()
 }

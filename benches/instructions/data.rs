@@ -3,10 +3,10 @@
 use std::fs;
 
 use tempfile::TempDir;
-use topicfs::format::batch::{Codec, Decoder, Limits};
-use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
-use topicfs::format::compression::encoder::Compression;
-use topicfs::units::{LeaderEpoch, Offset, Timestamp};
+use topicfs::internals::format::batch::{Codec, Decoder, Limits};
+use topicfs::internals::format::batch_builder::{BatchBuilder, NewRecord};
+use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Size of an uncompressed batch in bytes, which is the default `batch.size` of a producer.
 const BATCH: usize = 16 * 1024;

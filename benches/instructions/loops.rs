@@ -6,26 +6,26 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use topicfs::format::batch::{Batch, Codec, Limits};
-use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
-use topicfs::format::compression::encoder::Compression;
-use topicfs::format::index::{OffsetEntry, OffsetIndex};
-use topicfs::format::record::Record;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::log::append::config::LogConfig;
-use topicfs::log::append::owned::OwnedDirectory;
-use topicfs::log::append::topics;
-use topicfs::log::batches::scan::{Scanner, Start, Step};
-use topicfs::log::files::ReadAt;
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::log::upkeep::policy::{Policy, Ratio};
-use topicfs::log::upkeep::work::Job;
-use topicfs::units::{LeaderEpoch, Offset, Position, Timestamp, TopicPartition};
-use topicfs::view::formats::format::Format;
-use topicfs::view::formats::renderer::{Renderer, Rendering};
-use topicfs::view::lines::assembler::{LineAssembler, LineEnd};
-use topicfs::view::lines::{self, LineFormat};
+use topicfs::internals::format::batch::{Batch, Codec, Limits};
+use topicfs::internals::format::batch_builder::{BatchBuilder, NewRecord};
+use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::format::index::{OffsetEntry, OffsetIndex};
+use topicfs::internals::format::record::Record;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::input::assembler::{LineAssembler, LineEnd};
+use topicfs::internals::input::{self, LineFormat};
+use topicfs::internals::log::batches::scan::{Scanner, Start, Step};
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::storage::files::ReadAt;
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::{LeaderEpoch, Offset, Position, Timestamp, TopicPartition};
+use topicfs::internals::view::formats::format::Format;
+use topicfs::internals::view::formats::renderer::{Renderer, Rendering};
+use topicfs::internals::write::append::config::LogConfig;
+use topicfs::internals::write::append::owned::OwnedDirectory;
+use topicfs::internals::write::append::topics;
+use topicfs::internals::write::upkeep::policy::{Policy, Ratio};
+use topicfs::internals::write::upkeep::work::Job;
 
 use crate::data::{Log, NOW, Reading, Values};
 
@@ -241,7 +241,7 @@ fn read_lines(format: LineFormat) -> Round {
             let pending = assembler.begin(piece);
             let mut done = LineEnd::NONE;
             for line in pending.lines() {
-                black_box(lines::parse(format, line.bytes).expect("a record"));
+                black_box(input::parse(format, line.bytes).expect("a record"));
                 done = line.end;
             }
             pending.commit(done).expect("lines are short");

@@ -14,7 +14,7 @@ pub mod seeds;
 pub mod targets;
 pub mod tree;
 
-use topicfs::format::batch::Limits;
+use topicfs::internals::format::batch::Limits;
 
 /// The limits are small, so that inputs of a few kilobytes can reach them.
 pub const LIMITS: Limits = Limits { max_batch_bytes: 64 << 10, max_decoded_bytes: 256 << 10 };

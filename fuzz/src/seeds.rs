@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use topicfs::format::batch::{Batch, Codec, Decoder, Limits};
+use topicfs::internals::format::batch::{Batch, Codec, Decoder, Limits};
 
 use crate::archive::Archive;
 use crate::oracle;
@@ -279,7 +279,7 @@ fn add_texts(corpora: &mut Corpora, root: &Path) {
     for path in entries(&root.join("../mount-configs")) {
         add(corpora, "config_yaml", fs::read(path).expect("it can be read"), 4096);
     }
-    let defaults = topicfs::config::Config::default().to_yaml();
+    let defaults = topicfs::internals::config::Config::default().to_yaml();
     for line in defaults.lines().filter(|line| line.contains(": ")) {
         add(corpora, "config_yaml", format!("{line}\n").into_bytes(), MAX_LEN);
         let word = line.replacen(": ", "=", 1);

@@ -27,6 +27,8 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::archive::backup::opening::OpenRun;
+use crate::archive::{Access, Archives};
 use crate::catalog::replicas::labels::Labels;
 use crate::catalog::replicas::{Choices, Sources};
 use crate::client::Cluster;
@@ -35,8 +37,6 @@ use crate::format::batch::Limits;
 use crate::format::names;
 use crate::live::{ClusterSource, settings_of};
 use crate::log::LogError;
-use crate::log::archive::{Access, Archives};
-use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::listed::{Listings, SharedSource};
 use crate::log::metadata;
@@ -58,7 +58,7 @@ use crate::storage::touches::Touches;
 use crate::storage::watch::{Watch, Watched};
 
 pub use crate::log::source::spec::SourceOptions;
-pub use tree::Tree;
+pub(crate) use tree::Tree;
 
 /// How many files of the source stay open at most.
 const OPEN_FILES: usize = 256;
@@ -304,13 +304,6 @@ impl Catalog {
     /// Returns the client that reaches the coordinators, with the name of its source for messages.
     pub(in crate::catalog) fn coordinators(&self) -> Option<(&Cluster, &Arc<Path>)> {
         self.sources.iter().find_map(|shared| Some((shared.source.services().coordinators?, &shared.name)))
-    }
-
-    /// The live cluster that SOURCE names, with its name for people.
-    #[deprecated = "use `read_cost` or `services`"]
-    #[expect(deprecated, reason = "it passes the old question on")]
-    pub fn live_cluster(&self) -> Option<(&Cluster, &Arc<Path>)> {
-        self.sources.iter().find_map(|shared| Some((shared.source.live_cluster()?, &shared.name)))
     }
 
     /// The source that fetches records when they are needed, if there is one.

@@ -60,7 +60,7 @@ struct Input {
 ///
 /// # Errors
 /// If the command can't run, or at the first invalid line. The message says which lines are appended.
-pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     crate::mount::sys::keep_large_buffers();
     let (source, config) = args.options.load_for(&args.source)?;
     let target = Target::parse(&args.partition)?;

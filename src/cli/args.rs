@@ -56,7 +56,7 @@ pub(crate) use topics::TopicOrder;
 pub use topics::TopicsArgs;
 pub use writing::{AppendArgs, CopyArgs};
 
-/// For example `0.2.0 (commit 446b328a1b2c, features: none)`.
+/// For example `0.2.0 (commit 446b328a1b2c)`.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TOPICFS_BUILD"), ")");
 
 /// Kafka topics as plain files, from a live cluster, a data directory, a tar file or a bucket

@@ -25,7 +25,7 @@ use crate::units::printable::Printable;
 ///
 /// # Errors
 /// If the command can't run. The text says what would work.
-pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     let CatArgs { source, paths, count, print, program, options } = args;
     let (source, config) = print.load(options, source)?;
     output::widen_pipe();

@@ -15,7 +15,7 @@ use anyhow::anyhow;
 use super::own;
 use crate::format::names;
 use crate::log::problem::Kind;
-use crate::log::source;
+use crate::log::source::local::data_directories;
 use crate::mount::FS_TYPE;
 use crate::mount::mountinfo::Mounts;
 use crate::write::append::lock::DirectoryLock;
@@ -110,7 +110,7 @@ pub(super) fn wait(source: &str, synced: io::Result<Synced>) -> anyhow::Result<(
 }
 
 fn check_closed(source: &str) -> anyhow::Result<()> {
-    for directory in source::data_directories(source).unwrap_or_default() {
+    for directory in data_directories(source).unwrap_or_default() {
         // If another process has locked the directory, it has removed the clean-shutdown file.
         let is_closed = directory.join(names::CLEAN_SHUTDOWN).exists() || DirectoryLock::is_taken(&directory);
         if !is_closed {

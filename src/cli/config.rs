@@ -11,7 +11,7 @@ use crate::opened::options::topic_options::TopicRule;
 ///
 /// # Errors
 /// If `check` fails.
-pub fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
     match &args.command {
         ConfigCommand::Check(args) => check(args),
     }

@@ -23,7 +23,7 @@ use crate::jobs::copy::state::{Place, State};
 use crate::jobs::destination::check_topic;
 use crate::live::names_cluster;
 use crate::log::pattern::has_wildcards;
-use crate::log::source::data_directories;
+use crate::log::source::local::data_directories;
 
 /// Runs `topicfs copy`.
 pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {

@@ -32,14 +32,6 @@ use crate::units::printable::{Printable, escape_json};
 /// The names of the two copies in the report.
 const NAMES: [&str; 2] = ["A", "B"];
 
-/// Runs `topicfs diff`.
-///
-/// # Errors
-/// If the command can't run.
-pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
-    run_renamed(args, &[])
-}
-
 /// `renames` are the values of `--rename`.
 pub(super) fn run_renamed(args: &DiffArgs, renames: &[String]) -> anyhow::Result<ExitCode> {
     let pairing = Pairing::new(args, renames)?;

@@ -15,7 +15,7 @@ use super::output::Stdout;
 ///
 /// # Errors
 /// If writing to standard output fails.
-pub fn completions(args: &CompletionsArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn completions(args: &CompletionsArgs) -> anyhow::Result<ExitCode> {
     let mut script = Vec::new();
     match args.shell {
         Shell::Bash => script.extend(include_bytes!("completion/topicfs.bash")),
@@ -31,7 +31,7 @@ pub fn completions(args: &CompletionsArgs) -> anyhow::Result<ExitCode> {
 ///
 /// # Errors
 /// If writing to standard output or to the directory fails.
-pub fn man(args: &ManArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn man(args: &ManArgs) -> anyhow::Result<ExitCode> {
     let command = TopicFs::command();
     match &args.out {
         Some(directory) => {

@@ -10,16 +10,17 @@ use anyhow::bail;
 use super::args::{DecoderArgs, DumpArgs};
 use super::output::{Stderr, Stdout};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
+use crate::archive::Archives;
 use crate::client::Settings;
 use crate::config::Caller;
 use crate::format::batch::Limits;
 use crate::format::schema::InternalTopic;
 use crate::live::CLUSTER_SCHEME;
-use crate::log::archive::{self, Archives};
-use crate::log::segment::beside::{self, MAX_INDEX_BYTES, SiblingFiles};
+
+use crate::log::segment::beside::{MAX_INDEX_BYTES, SiblingFiles};
 use crate::log::source::CLUSTER_HAS_NO_FILES;
 use crate::reader::opening::archive_access;
-use crate::storage::files;
+use crate::storage::files::{self, archive_paths};
 use crate::units::Position;
 use crate::units::printable::Printable;
 use crate::view::dump::entry::{Decoding, Level, ShownParts};
@@ -54,7 +55,7 @@ struct Outcome {
 ///
 /// # Errors
 /// If the command can't run. The text says what would work.
-pub fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
     let options = DumpOptions::of(args)?;
     let mut out = Stdout;
     let mut outcome = Outcome::default();
@@ -161,7 +162,7 @@ fn shown_path(path: &Path) -> String {
     let text = Printable(path.display()).to_string();
     let mut shown = String::with_capacity(text.len());
     for part in text.chars() {
-        if part != '/' || !shown.ends_with('/') || archive::is_bucket(path) {
+        if part != '/' || !shown.ends_with('/') || archive_paths::is_bucket(path) {
             shown.push(part);
         }
     }
@@ -189,7 +190,7 @@ fn log(
     outcome: &mut Outcome,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
-    let (file, metadata) = files::open_with_stat(&beside::real(path)).map_err(Failure::Read)?;
+    let (file, metadata) = files::open_with_stat(&files::real(path)).map_err(Failure::Read)?;
     let mut piece = Vec::with_capacity(2 * PIECE);
     push_dumping(&shown_path(path), &mut piece);
     kind::push_heading(name, kind, &mut piece);
@@ -220,7 +221,7 @@ fn small(
     outcome: &mut Outcome,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
-    let bytes = files::read_small(&beside::real(path), MAX_INDEX_BYTES).map_err(Failure::Read)?;
+    let bytes = files::read_small(&files::real(path), MAX_INDEX_BYTES).map_err(Failure::Read)?;
     let beside = match kind {
         Kind::OffsetIndex | Kind::TimeIndex => SiblingFiles::open(path).map_err(Failure::Read)?,
         _ => SiblingFiles::default(),

@@ -22,7 +22,7 @@ use crate::view::scope::{CHEAP_BYTES, Effort};
 ///
 /// # Errors
 /// If the command can't run. The text says what would work.
-pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     let fs = open_named(&args.source, &args.options)?;
     let mut failed = Vec::new();
     let partitions = partitions(&fs, &mut failed);

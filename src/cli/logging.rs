@@ -18,9 +18,6 @@ use super::output::Stderr;
 use crate::mount::sys;
 use crate::units::printable::Printable;
 
-#[doc(hidden)]
-pub use LogDestination as To;
-
 /// Which messages are logged. Each level includes those above it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Level {
@@ -37,7 +34,7 @@ pub enum Level {
 }
 
 /// The destination of log messages.
-pub enum LogDestination {
+pub(crate) enum LogDestination {
     /// Standard error, which is the terminal or the service manager's journal.
     Stderr,
     /// A file that was opened with [`open_file`].
@@ -52,7 +49,7 @@ pub enum LogDestination {
 ///
 /// # Errors
 /// If RUST_LOG is not a log filter.
-pub fn start(to: LogDestination, level: Option<Level>, usual: Level) -> anyhow::Result<()> {
+pub(crate) fn start(to: LogDestination, level: Option<Level>, usual: Level) -> anyhow::Result<()> {
     start_filtered(to, level, directives(usual))
 }
 
@@ -163,7 +160,7 @@ fn directives(level: Level) -> String {
 ///
 /// # Errors
 /// If the file can't be opened for writing.
-pub fn open_file(path: &Path) -> anyhow::Result<File> {
+pub(crate) fn open_file(path: &Path) -> anyhow::Result<File> {
     let opened = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
     opened.with_context(|| format!("log file {}", path.display()))
 }
@@ -190,19 +187,19 @@ pub(super) fn open_own_file() -> anyhow::Result<File> {
 }
 
 /// Logs panics, since the stderr of a mount in the background is not visible.
-pub fn catch_panics() {
+pub(crate) fn catch_panics() {
     std::panic::set_hook(Box::new(|panic| tracing::error!("internal error: {panic}")));
 }
 
 /// A connection to syslog.
-pub struct Syslog(Mutex<Logger<LoggerBackend, Formatter3164>>);
+pub(crate) struct Syslog(Mutex<Logger<LoggerBackend, Formatter3164>>);
 
 impl Syslog {
     /// Connects to syslog.
     ///
     /// # Errors
     /// If no syslog daemon is running, as in most containers.
-    pub fn connect() -> Result<Self, syslog::Error> {
+    pub(crate) fn connect() -> Result<Self, syslog::Error> {
         let formatter = Formatter3164 {
             facility: Facility::LOG_DAEMON,
             hostname: None,
@@ -226,7 +223,7 @@ impl<'a> MakeWriter<'a> for Syslog {
 }
 
 /// A writer for one message to syslog.
-pub struct Entry<'a> {
+pub(crate) struct Entry<'a> {
     log: &'a Syslog,
     level: tracing::Level,
 }

@@ -30,7 +30,7 @@ struct Row {
 ///
 /// # Errors
 /// If the command can't run. The text says what would work.
-pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
     let Some(source) = &args.source else {
         let mut topicfs = TopicFs::command();
         // Without this, the usage line of the help would lack `topicfs`.

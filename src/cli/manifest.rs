@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use super::args::{ManifestArgs, ManifestFormat};
 use super::output::Stdout;
 use super::status::FOUND_WRONG;
+use crate::archive::Archives;
 use crate::config::Caller;
 use crate::inspect::manifest::{self, Entry, Examination, Item, Links};
-use crate::log::archive::Archives;
 use crate::reader::opening::archive_access;
 use crate::storage::files::tiered::keys::Keys;
 use crate::storage::files::unpacked::UnpackedFiles;
@@ -27,7 +27,7 @@ struct Line {
 ///
 /// # Errors
 /// If the command can't run. The text says what would work.
-pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
     let common = args.options.load(Caller::Person)?;
     let options = &common.options;
     let unpacked = UnpackedFiles::new(archive_access(options).room);

@@ -22,7 +22,6 @@ use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
 use crate::fuse::{Adapter, forget, touch};
 use crate::live::{CLUSTER_SCHEME, names_cluster, registry_of};
-use crate::log::archive;
 use crate::mount::MountError;
 use crate::mount::background::{self, Process, Reporter};
 use crate::mount::checks::{self, MountpointOptions};
@@ -34,12 +33,10 @@ use crate::mount::sys::{self, ClosedPipe};
 use crate::mount::unmount::{self, UnmountError, UnmountMode};
 use crate::opened::source::OpenedSource;
 use crate::reader::opening;
+use crate::storage::files::archive_paths;
 use crate::threads::side_by_side::Crew;
 use crate::write::append::appender::AppendError;
 use crate::write::append::remote::RemoteCluster;
-
-#[doc(hidden)]
-pub use run_as_mount_helper as help_mount;
 
 /// A mount to make, whose options and mountpoint have been checked.
 struct MountJob {
@@ -61,7 +58,7 @@ struct Log {
 ///
 /// # Errors
 /// If mounting fails.
-pub fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
     let (source, mut config) = args.options.load_for(&args.source)?;
     config.mount.append |= args.rw;
     let log = Log { file: log_file(args.log_file.as_deref(), &config)?, level };
@@ -74,7 +71,7 @@ pub fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
 ///
 /// # Errors
 /// If mounting fails.
-pub fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
     let caller = if args.sloppy { Caller::SloppyMountHelper } else { Caller::MountHelper };
     let (source, config) = Config::load_for(&args.source, None, &args.options, caller)?;
     super::args::tunnel::warn_if_local(&source, &config);
@@ -98,7 +95,7 @@ pub fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
 ///
 /// # Errors
 /// If unmounting fails, input was not stored, or the logs were not closed cleanly.
-pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
     /// A process that is ending or starting a program still holds its files for a moment.
     const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
     const BUSY_PAUSE: Duration = Duration::from_millis(50);
@@ -128,7 +125,7 @@ pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
 ///
 /// # Errors
 /// If the source can't be read, or contains no Kafka data.
-pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
+pub(crate) fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
     let (opened, config_text) = open_source(source, config)?;
     Ok(Arc::new(Fs::showing(opened, config_text)))
 }
@@ -178,7 +175,9 @@ fn swapped_arguments(source: &str, mountpoint: &Path, error: &MountError) -> Opt
     let text = mountpoint.to_str()?;
     let is_empty = || std::fs::read_dir(source).is_ok_and(|mut entries| entries.next().is_none());
     let is_swapped = match error {
-        MountError::Missing(_) => names_cluster(text) || archive::is_bucket(text) || text.starts_with('@'),
+        MountError::Missing(_) => {
+            names_cluster(text) || archive_paths::is_bucket(text) || text.starts_with('@')
+        }
         MountError::NotADirectory(_) => names_cluster(text) || is_empty(),
         MountError::NotEmpty(_) => is_empty(),
         _ => false,
@@ -221,7 +220,7 @@ fn source_paths(source: &str) -> Vec<PathBuf> {
 
 fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
     let client = &job.config.options.client;
-    let has_bucket = job.source.split(',').any(archive::is_bucket);
+    let has_bucket = job.source.split(',').any(archive_paths::is_bucket);
     // This reads the client's file. A warning that it names other brokers would go unseen in the mount's log.
     let registry = logging::with_warnings_on_stderr(|| registry_of(&job.source, client));
     if names_cluster(&job.source) || has_bucket || matches!(registry, Ok(Some(_))) {

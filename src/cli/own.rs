@@ -11,8 +11,9 @@ use rustix::event::Timespec;
 use crate::client::Settings;
 use crate::config::Config;
 use crate::jobs::destination::Destination;
+use crate::log::LogError;
 use crate::log::metadata::Cluster;
-use crate::log::{LogError, source};
+use crate::log::source::local::data_directories;
 use crate::mount::sys::{self, ClosedPipe, SignalSet};
 use crate::opened::options::Options;
 use crate::opened::options::topic_configs::TopicConfigs;
@@ -160,7 +161,7 @@ pub(super) fn check_lock_and_recovery(source: &str, config: &Config) -> anyhow::
 /// # Errors
 /// Like [`lock`], except that a broker may be running.
 pub(super) fn check_lock(source: &str) -> anyhow::Result<Vec<PathBuf>> {
-    let directories = source::data_directories(source)?;
+    let directories = data_directories(source)?;
     for directory in &directories {
         Checkpoints::read_for_writing(directory)?;
         if DirectoryLock::is_taken(directory) {
@@ -262,7 +263,7 @@ fn open_all(
     make_room: impl Fn(&Path) -> anyhow::Result<bool>,
 ) -> anyhow::Result<Vec<OwnedDirectory>> {
     let limits = config.options.of_source().limits;
-    let directories = source::data_directories(source)?;
+    let directories = data_directories(source)?;
     let open = |path: &PathBuf| loop {
         match OwnedDirectory::open(path, Arc::new(SystemDisk), limits) {
             Err(
@@ -278,7 +279,7 @@ fn open_all(
 pub(super) fn wait_until_closed(source: &str) {
     const CHECK_INTERVAL: Duration = Duration::from_millis(5);
     let begun = Instant::now();
-    for directory in source::data_directories(source).unwrap_or_default() {
+    for directory in data_directories(source).unwrap_or_default() {
         while DirectoryLock::is_taken(&directory) {
             if begun.elapsed() > CLOSING_TIME {
                 eprintln!("topicfs: {}: logs are still being closed", directory.display());

@@ -5,7 +5,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use indicatif::{HumanBytes, HumanDuration, ProgressBar, ProgressStyle};
+use indicatif::{HumanBytes, HumanDuration};
 
 use super::terminal;
 use crate::mount::sys::{self, SignalSet};
@@ -144,26 +144,6 @@ fn advice(standing: &Standing, age: Duration) -> Option<String> {
         None => (standing.bytes() > LARGE_BYTES)
             .then(|| format!("this has read {} so far. {advice}", HumanBytes(standing.bytes()))),
     }
-}
-
-/// A progress bar that counts partitions. Hidden if stderr is no terminal.
-#[deprecated(note = "the commands show their progress themselves; use indicatif")]
-pub fn counter(partitions: u64) -> ProgressBar {
-    styled(partitions, "{bar:40} {pos}/{len} {eta}  {msg}")
-}
-
-/// A progress bar that counts bytes. Hidden if stderr is no terminal.
-#[deprecated(note = "the commands show their progress themselves; use indicatif")]
-pub fn bar(bytes: u64) -> ProgressBar {
-    styled(bytes, "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}  {msg}")
-}
-
-fn styled(len: u64, template: &str) -> ProgressBar {
-    if !io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
-    ProgressBar::new(len).with_style(style)
 }
 
 #[cfg(test)]

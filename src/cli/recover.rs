@@ -11,7 +11,7 @@ use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
 use super::status::FOUND_WRONG;
 use crate::config::Config;
-use crate::log::source;
+use crate::log::source::local::data_directories;
 use crate::units::TopicPartition;
 use crate::units::printable::quoted;
 use crate::write::append::owned::plan_recovery;
@@ -34,7 +34,7 @@ struct Totals {
 ///
 /// # Errors
 /// If the command can't run.
-pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
     let typed_source = quoted(&args.source);
@@ -65,7 +65,7 @@ fn dry_run(args: &RecoverArgs, config: &Config) -> anyhow::Result<Totals> {
 /// Recovers all partitions, except those that need a quarantine if none is given.
 fn recover(args: &RecoverArgs, config: &Config) -> anyhow::Result<Totals> {
     if let Some(quarantine) = &args.quarantine {
-        own::create_empty_directory("quarantine", quarantine, &source::data_directories(&args.source)?)?;
+        own::create_empty_directory("quarantine", quarantine, &data_directories(&args.source)?)?;
     }
     let configs = Configs::new(&args.source, config);
     let mut totals = Totals::default();

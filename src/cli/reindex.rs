@@ -30,7 +30,7 @@ use crate::write::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes
 ///
 /// # Errors
 /// If the command can't run.
-pub fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
     let args = &ReindexArgs { source, ..args.clone() };

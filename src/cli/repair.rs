@@ -11,7 +11,7 @@ use super::own::{self, Configs};
 use super::reindex::{bytes_of, selected_partitions, sizes};
 use super::report::print_json_of;
 use super::status::FOUND_WRONG;
-use crate::log::source;
+use crate::log::source::local::data_directories;
 use crate::threads::progress::{Step, Total};
 use crate::units::TopicPartition;
 use crate::write::append::owned::OwnedDirectory;
@@ -26,8 +26,7 @@ pub(super) fn run(args: &RecoverArgs, names: &[String]) -> anyhow::Result<ExitCo
         args.dry_run || args.quarantine.is_some(),
         "--repair needs --quarantine DIR, which keeps the corrupt segments"
     );
-    let directories =
-        if args.dry_run { own::check_lock(&source)? } else { source::data_directories(&source)? };
+    let directories = if args.dry_run { own::check_lock(&source)? } else { data_directories(&source)? };
     if let Some(quarantine) = &args.quarantine {
         own::check_empty_directory("quarantine", quarantine, &directories)?;
     }

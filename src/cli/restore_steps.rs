@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::args::{OptionArgs, RestoreArgs};
+use crate::archive::backup::opening::{OpenRun, View};
 use crate::config::split_at_commas;
 use crate::jobs::renames;
 use crate::jobs::restore::plan::Step;
-use crate::log::backup::opening::{OpenRun, View};
 use crate::units::printable::quoted;
 
 /// The restore that the steps follow.

@@ -12,6 +12,7 @@ use super::job::Interruption;
 use super::messages::counted;
 use super::own;
 use super::status::FOUND_WRONG;
+use crate::archive::backup::manifest::Verdict;
 use crate::config::{Caller, Config};
 use crate::inspect::salvage::plan::{self, Job, Plan};
 use crate::inspect::salvage::report::{
@@ -20,7 +21,6 @@ use crate::inspect::salvage::report::{
 use crate::inspect::salvage::{self, LeaderEpochs, Writing, copy};
 use crate::jobs::flatten;
 use crate::log::LogError;
-use crate::log::backup::manifest::Verdict;
 use crate::reader::overtaking::FixedEnds;
 use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
@@ -30,7 +30,7 @@ use crate::units::printable::{Printable, escape_json};
 ///
 /// # Errors
 /// If the command can't run. The text says what would work.
-pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (spec, config) =
         Config::load_for(&args.source, args.config.as_deref(), &args.options, Caller::Person)?;

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use super::ls::with_unit;
 use super::named::Named;
+use crate::archive::backup::kept::Kept;
+use crate::archive::backup::names::shown_run;
+use crate::archive::backup::opening::OpenRun;
+use crate::archive::backup::topics::{LossKind, SourceLoss, Topics};
 use crate::jobs::selection::some_of;
-use crate::log::backup::kept::Kept;
-use crate::log::backup::names::shown_run;
-use crate::log::backup::opening::OpenRun;
-use crate::log::backup::topics::{LossKind, SourceLoss, Topics};
 use crate::units::TopicPartition;
 
 /// Returns a sentence with all these losses, the newest first.

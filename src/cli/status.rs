@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use crate::fs::error::FsError;
-pub use crate::jobs::status::{COULD_NOT_RUN, FOUND_WRONG};
+pub(crate) use crate::jobs::status::{COULD_NOT_RUN, FOUND_WRONG};
 pub(super) use crate::jobs::status::{Reading, of_gap};
 
 /// Reports a path that the command skips. Returns the exit code to end with.

@@ -41,7 +41,7 @@ const RETRIES: usize = 4;
 ///
 /// # Errors
 /// If the command can't run. The text says what would work.
-pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let Operands { source, paths, count } = Operands::of("tail", &args.source, &args.paths)?;
     let lines = count.map_or(args.lines, Lines::Last);
     let TailArgs { print, options, .. } = args;

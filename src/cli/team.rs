@@ -7,8 +7,8 @@ use anyhow::{Context, ensure};
 use crate::config::Config;
 use crate::fs::attributes::rights::Team;
 use crate::live::names_cluster;
-use crate::log::archive::is_bucket;
 use crate::net::program;
+use crate::storage::files::archive_paths::is_bucket;
 
 /// How long a directory service such as LDAP may take to find a group.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);

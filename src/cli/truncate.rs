@@ -15,7 +15,7 @@ use super::own::Configs;
 use super::report::print_json_of;
 use super::{named, own};
 use crate::config::Config;
-use crate::log::source;
+use crate::log::source::local::data_directories;
 use crate::opened::writers::cluster_of;
 use crate::units::printable::escape_lines;
 use crate::units::{Offset, Timestamp, TopicPartition};
@@ -27,7 +27,7 @@ use crate::write::upkeep::truncation::{RemovedBatches, Truncation};
 ///
 /// # Errors
 /// If the command can't run, or the user doesn't confirm.
-pub fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
     let args = &TruncateArgs { source, ..args.clone() };
@@ -37,7 +37,7 @@ pub fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     if let Some(keep) = &args.keep {
-        own::create_empty_directory("keep", keep, &source::data_directories(&args.source)?)?;
+        own::create_empty_directory("keep", keep, &data_directories(&args.source)?)?;
     }
     let owned = own::lock_and_recover(&args.source, &config)?;
     let cut = cut(args, &name, &config, &owned);
@@ -51,7 +51,7 @@ pub fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
 fn dry_run(args: &TruncateArgs, name: &TopicPartition, config: &Config) -> anyhow::Result<()> {
     let interval = Configs::new(&args.source, config).interval_of(name);
     if let Some(keep) = &args.keep {
-        own::check_empty_directory("keep", keep, &source::data_directories(&args.source)?)?;
+        own::check_empty_directory("keep", keep, &data_directories(&args.source)?)?;
     }
     for directory in own::check_lock_and_recovery(&args.source, config)? {
         if let Some(path) = find(&directory, name)? {

@@ -48,14 +48,6 @@ struct Summary<'a> {
     start: &'a [Start<'a>],
 }
 
-/// Runs `topicfs verify`. It prints one line for each problem.
-///
-/// # Errors
-/// If the command can't run. The text says what would work.
-pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
-    run_for(args, &[])
-}
-
 /// Like [`run`], for the partitions that these names and patterns select. Without any, it checks all.
 pub(super) fn run_for(args: &VerifyArgs, topics: &[String]) -> anyhow::Result<ExitCode> {
     let common = args.options.load(Caller::Person)?;

@@ -329,6 +329,7 @@ impl Cluster {
     }
 
     /// Whether the last request to a broker got no answer.
+    #[cfg(feature = "internals")]
     pub fn is_silent(&self, broker: &Broker) -> bool {
         self.node(&broker.address()).is_silent()
     }

@@ -20,6 +20,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If the coordinator has changed since [`Cluster::groups`], or can't describe this kind of group.
+    #[cfg(feature = "internals")]
     pub fn describe(&self, group: &Group) -> Result<Description, ClientError> {
         self.describe_all(group.coordinator, &[group]).pop().unwrap_or_else(|| Err(unanswered()))
     }

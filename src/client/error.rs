@@ -16,6 +16,7 @@ pub struct ErrorCode(pub i16);
 impl ErrorCode {
     pub(super) const UNKNOWN_TOPIC_OR_PARTITION: Self = Self(3);
     pub(super) const LEADER_NOT_AVAILABLE: Self = Self(5);
+    #[cfg(feature = "internals")]
     pub(super) const NOT_LEADER_OR_FOLLOWER: Self = Self(6);
     pub(super) const BROKER_NOT_AVAILABLE: Self = Self(8);
     pub(super) const NOT_ENOUGH_REPLICAS: Self = Self(19);

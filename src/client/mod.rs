@@ -88,19 +88,18 @@ mod time_limit;
 mod traffic;
 mod transactions;
 
-pub use admin::{Config, ConfigSource, Replica};
+pub use admin::{Config, ConfigSource};
 pub use cluster::Cluster;
 pub use error::{ClientError, ErrorCode, ErrorKind};
 pub use fetch::{FetchOptions, Fetched, Isolation};
-pub use groups::{Committed, Description, Group, Member};
-pub use metadata::{Broker, BrokerId, Metadata, Partition, Topic};
+pub(crate) use groups::{Committed, Description, Group, Member};
+pub use metadata::{Broker, BrokerId, Metadata, Topic};
 pub use offsets::At;
-pub use options::ClientOptions;
+pub(crate) use options::ClientOptions;
 pub use partial::Partial;
-pub use security::Security;
 pub use settings::{Settings, SettingsError};
-pub use traffic::Traffic;
-pub use transactions::{ActiveProducer, Transaction};
+pub(crate) use traffic::Traffic;
+pub(crate) use transactions::Transaction;
 
 pub(crate) use acls::Acl;
 pub(crate) use admin::Intent;

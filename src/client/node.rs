@@ -49,6 +49,7 @@ impl Node {
     }
 
     /// Whether the last request got no answer.
+    #[cfg(feature = "internals")]
     pub(super) fn is_silent(&self) -> bool {
         self.is_silent.load(Ordering::Relaxed)
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
@@ -16,9 +16,11 @@ use super::produce_queue::{Answers, CONNECTION_BYTES, TopicBatches};
 use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 
 /// The position of the base offset in a batch. It isn't under the checksum.
+#[cfg(feature = "internals")]
 const BASE_OFFSET: std::ops::Range<usize> = 0..8;
 
 /// The position of the producer id in a batch.
+#[cfg(feature = "internals")]
 const PRODUCER_ID: std::ops::Range<usize> = 43..51;
 
 /// All replicas in sync have to confirm the batch.
@@ -44,9 +46,10 @@ impl Cluster {
     ///
     /// # Errors
     /// If the batch isn't known to be written. It may be written all the same.
+    #[cfg(feature = "internals")]
     pub fn produce(&self, partition: &TopicPartition, batch: Bytes) -> Result<Offset, ClientError> {
         // The broker sets the offset, and refuses a batch that has another one than 0.
-        let mut batch = BytesMut::from(batch);
+        let mut batch = bytes::BytesMut::from(batch);
         if let Some(base_offset) = batch.get_mut(BASE_OFFSET) {
             base_offset.fill(0);
         }

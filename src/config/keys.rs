@@ -482,7 +482,7 @@ pub(crate) fn option_words(typed: &str) -> Vec<String> {
 
 /// Returns the help text of all options, by group. Each line has the name, the values with the default first,
 /// and the effect.
-pub fn help() -> String {
+pub(crate) fn help() -> String {
     let groups = GROUPS.iter().map(|(title, names)| format!("{title}:\n{}", help_of(names)));
     Vec::from_iter(groups).join("\n")
 }

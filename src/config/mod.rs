@@ -40,7 +40,7 @@ use crate::opened::hints::near;
 use crate::opened::options::topic_options::{TopicChoices, TopicRule};
 use crate::opened::options::{Access, Options};
 
-pub use keys::help;
+pub(crate) use keys::help;
 pub(crate) use keys::help_of;
 pub(crate) use keys::option_words;
 pub(crate) use kind::local_timezone;

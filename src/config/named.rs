@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use super::client::{anchored, home};
 use super::{Config, ConfigError, suggestion, text, yaml};
 use crate::live::CLUSTER_SCHEME;
-use crate::log::archive::is_bucket;
+use crate::storage::files::archive_paths::is_bucket;
 
 const DEFAULT_VARIABLE: &str = "TOPICFS_SOURCE";
 

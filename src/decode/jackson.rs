@@ -10,7 +10,7 @@ use crate::decode::java::push_text;
 use crate::format::schema::Value;
 
 /// Appends a value as JSON. Bytes become Base64.
-pub fn push_json(value: &Value<'_>, out: &mut Vec<u8>) {
+pub(crate) fn push_json(value: &Value<'_>, out: &mut Vec<u8>) {
     match value {
         Value::Null => out.extend_from_slice(b"null"),
         Value::Bool(true) => out.extend_from_slice(b"true"),
@@ -70,7 +70,7 @@ pub(super) fn java_float(number: impl Into<f64> + Copy + Debug + LowerExp) -> St
 }
 
 /// Appends a JSON string with the same escapes as Jackson.
-pub fn push_json_string(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn push_json_string(bytes: &[u8], out: &mut Vec<u8>) {
     let mut text = Vec::new();
     push_text(bytes, &mut text);
     out.push(b'"');

@@ -7,7 +7,7 @@ const REPLACEMENT: &[u8] = "\u{fffd}".as_bytes();
 
 /// Appends `bytes` as text, like Java prints them.
 #[inline]
-pub fn push_text(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn push_text(bytes: &[u8], out: &mut Vec<u8>) {
     match std::str::from_utf8(bytes) {
         Ok(_) => out.extend_from_slice(bytes),
         Err(_) => push_malformed(bytes, out),

@@ -64,8 +64,8 @@ mod framing;
 pub(crate) mod headers;
 mod ids;
 pub(crate) mod internal;
-pub mod jackson;
-pub mod java;
+pub(crate) mod jackson;
+pub(crate) mod java;
 pub(crate) mod json;
 pub(crate) mod json_string;
 mod key_versions;
@@ -89,7 +89,7 @@ mod stage;
 mod style;
 mod time;
 mod tree;
-#[doc(hidden)]
+#[cfg(feature = "internals")]
 pub mod trial;
 mod typed;
 mod usage;
@@ -98,7 +98,9 @@ mod varint;
 mod warnings;
 mod window;
 
-pub use ids::{IdKind, Part, SchemaId};
+#[cfg(feature = "internals")]
+pub use ids::IdKind;
+pub use ids::{Part, SchemaId};
 pub use stage::{Decoded, RecordDecoder, Schemas};
 pub use style::AvroJson;
 

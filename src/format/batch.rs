@@ -325,12 +325,6 @@ impl<'a> Batch<'a> {
         bytes
     }
 
-    #[doc(hidden)]
-    #[deprecated = "use `with_leader_epoch`"]
-    pub fn stamped(&self, epoch: LeaderEpoch) -> Vec<u8> {
-        self.with_leader_epoch(epoch)
-    }
-
     /// The batch's first offset. A compressed message set is decompressed to find it; `None` if that fails.
     pub fn first_offset(&self, decoder: &mut Decoder, limits: &Limits) -> Option<Offset> {
         if let Some(base) = self.header.base_offset {
@@ -355,12 +349,6 @@ impl<'a> Batch<'a> {
             _ => self.bytes.len().saturating_mul(OLD_RATIO),
         };
         most.min(limits.max_decoded_bytes)
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "use `max_decoded_len`"]
-    pub fn decoded_at_most(&self, limits: &Limits) -> usize {
-        self.max_decoded_len(limits)
     }
 
     /// Iterates over the batch's records. Compressed records are decompressed into the buffer of `decoder`.
@@ -450,7 +438,6 @@ mod tests {
             let mut records = batch.records(&mut decoder, &Limits::default()).unwrap();
             let record = records.next().unwrap().unwrap();
             assert_eq!(owned(&record), (7, timestamp, key, Some(b"v".to_vec()), vec![]));
-            assert_eq!(records.message().unwrap().crc, batch.header.crc);
             assert!(records.next().is_none());
         }
     }

@@ -19,7 +19,7 @@ use crate::units::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 /// Rewrites batches, and reuses its buffers for the next one.
 #[derive(Debug)]
-pub struct BatchRewriter {
+pub(crate) struct BatchRewriter {
     /// One for each codec, by the codec's number.
     encoders: [Encoder; 5],
     /// The uncompressed records of the current batch.
@@ -43,7 +43,7 @@ impl BatchRewriter {
     /// # Errors
     /// If the codec fails, or the offsets are too far apart for one batch. `out` may then contain a part of
     /// the batch.
-    pub fn rewrite(
+    pub(crate) fn rewrite(
         &mut self,
         source: &Header,
         records: &[Record<'_>],
@@ -98,7 +98,7 @@ impl BatchRewriter {
 ///
 /// # Errors
 /// If the offsets are too far apart for one batch.
-pub fn empty(source: &Header, out: &mut Vec<u8>) -> io::Result<()> {
+pub(crate) fn empty(source: &Header, out: &mut Vec<u8>) -> io::Result<()> {
     let entry = out.len();
     out.resize(entry.saturating_add(HEADER_V2_LEN), 0);
     let header = RawHeader {

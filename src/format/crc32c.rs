@@ -5,29 +5,29 @@ use crc_fast::{CrcAlgorithm, Digest};
 
 /// Computes the checksum of `bytes`.
 #[inline]
-pub fn crc32c(bytes: &[u8]) -> u32 {
+pub(crate) fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
 /// Computes the checksum of bytes that arrive in pieces.
 #[derive(Debug, Clone, Copy)]
-pub struct Crc32c(Digest);
+pub(crate) struct Crc32c(Digest);
 
 impl Crc32c {
     /// Starts with no bytes.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Digest::new(CrcAlgorithm::Crc32Iscsi))
     }
 
     /// Adds the next bytes.
     #[must_use]
-    pub fn and(mut self, bytes: &[u8]) -> Self {
+    pub(crate) fn and(mut self, bytes: &[u8]) -> Self {
         self.0.update(bytes);
         self
     }
 
     /// The checksum of all bytes so far.
-    pub fn value(&self) -> u32 {
+    pub(crate) fn value(&self) -> u32 {
         // The library returns all kinds of checksums as 64 bits.
         u32::try_from(self.0.finalize()).unwrap_or_default()
     }

@@ -9,7 +9,7 @@ use crate::units::Offset;
 /// The kind of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileKind {
-    /// A word for the kind, one of [`FileKind::WORDS`].
+    /// A word for the kind. `docs/forensics.md` explains each.
     pub word: &'static str,
     /// Whether Kafka still uses the file. Only segment files and KRaft snapshots can be marked as deleted or
     /// unfinished.
@@ -19,31 +19,6 @@ pub struct FileKind {
 }
 
 impl FileKind {
-    /// Every word for a kind, with its explanation.
-    pub const WORDS: [(&'static str, &'static str); 21] = [
-        ("segment", "record batches"),
-        ("packed-segment", "a segment that gzip or zstd has compressed"),
-        ("renamed-segment", "a segment under a name that Kafka doesn't give"),
-        ("offset-index", ".index"),
-        ("time-index", ".timeindex"),
-        ("transaction-index", ".txnindex"),
-        ("producer-snapshot", ".snapshot"),
-        ("kraft-snapshot", ".checkpoint"),
-        ("leader-epochs", "leader-epoch-checkpoint"),
-        ("partition-metadata", "partition.metadata"),
-        ("quorum-state", "quorum-state"),
-        ("offset-checkpoint", "a data directory's checkpoints"),
-        ("meta-properties", "meta.properties"),
-        ("clean-shutdown", ".kafka_cleanshutdown"),
-        ("lock", ".lock"),
-        ("bootstrap-checkpoint", "bootstrap.checkpoint"),
-        ("tiered-indexes", ".indexes of Aiven's plugin"),
-        ("tiered-manifest", ".rsm-manifest of Aiven's plugin"),
-        ("symlink", "a symbolic link, not followed"),
-        ("special", "a device, FIFO or socket, not opened"),
-        ("other", "anything else"),
-    ];
-
     /// Returns the kind of a file with this name.
     pub fn of_name(name: &str) -> Self {
         if let Some(SegmentFile { base, file_type, state }) = SegmentFile::parse(name) {
@@ -137,7 +112,7 @@ mod tests {
         ] {
             let kind = FileKind::of_name(name);
             assert_eq!(kind, FileKind { word, state, base: base.map(Offset) }, "{name}");
-            assert!(FileKind::WORDS.iter().any(|(known, _)| *known == word), "{word}");
+            assert!(include_str!("../../docs/forensics.md").contains(&format!("`{word}`")), "{word}");
         }
     }
 }

@@ -150,21 +150,6 @@ impl StoredTimeEntry {
     }
 }
 
-/// Describes the bytes after the usable entries of an index.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum IndexEnd {
-    /// The end of the file.
-    Clean,
-    /// Zeros up to the end of the file. A running or killed broker leaves them.
-    Zeros,
-    /// An entry that isn't greater than its predecessor, or is invalid. The disk need not be at fault: the
-    /// log cleaner of Kafka 0.10.1 wrote time index entries with offset -1.
-    Damaged {
-        /// The number of this entry in the index, counted from 0.
-        index: usize,
-    },
-}
-
 /// An offset index in memory.
 #[derive(Debug, Clone, Copy)]
 pub struct OffsetIndex<'a> {
@@ -215,11 +200,6 @@ impl<'a> OffsetIndex<'a> {
     pub fn last(&self) -> Option<OffsetEntry> {
         self.used.last().map(|entry| entry.resolve(self.base))
     }
-
-    /// Describes the bytes after the usable entries.
-    pub fn end(&self) -> IndexEnd {
-        end(self.stored, self.used.len(), |entry| (entry.relative_offset(), entry.position()) == (0, 0))
-    }
 }
 
 impl StoredOffsetEntry {
@@ -266,21 +246,9 @@ impl<'a> TimeIndex<'a> {
         self.stored
     }
 
-    /// The usable entry with the greatest timestamp that is not above `target`. Records with larger
-    /// timestamps come after it.
-    pub fn floor(&self, target: Timestamp) -> Option<TimeEntry> {
-        let after = self.used.partition_point(|entry| entry.timestamp() <= target);
-        Some(self.used.get(after.checked_sub(1)?)?.resolve(self.base))
-    }
-
     /// The last usable entry. In a sealed segment it has the largest timestamp of the segment.
     pub fn last(&self) -> Option<TimeEntry> {
         self.used.last().map(|entry| entry.resolve(self.base))
-    }
-
-    /// Describes the bytes after the usable entries.
-    pub fn end(&self) -> IndexEnd {
-        end(self.stored, self.used.len(), |entry| (entry.timestamp.get(), entry.relative_offset()) == (0, 0))
     }
 }
 
@@ -326,14 +294,6 @@ fn whole_entries<T: FromBytes + KnownLayout + Immutable + Unaligned>(bytes: &[u8
     <[T]>::ref_from_prefix_with_elems(bytes, count).map_or(&[], |(entries, _)| entries)
 }
 
-fn end<T>(stored: &[T], used: usize, is_zero: impl Fn(&T) -> bool) -> IndexEnd {
-    match stored.get(used..) {
-        None | Some([]) => IndexEnd::Clean,
-        Some(rest) if rest.iter().all(is_zero) => IndexEnd::Zeros,
-        Some(_) => IndexEnd::Damaged { index: used },
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -362,28 +322,27 @@ mod tests {
         assert_eq!(floor(13), Some((13, 100)));
         assert_eq!(floor(18), Some((17, 200)));
         assert_eq!(floor(i64::MAX), Some((19, 300)));
-        assert_eq!(index.end(), IndexEnd::Clean);
         assert_eq!(index.last().map(|entry| entry.offset), Some(Offset(19)));
     }
 
     /// Zeros, repeats, disorder and negative numbers end the usable part; a partial entry isn't there at all.
     #[test]
     fn usable_part_of_an_offset_index() {
-        for (entries, used, end) in [
-            (&[][..], 0, IndexEnd::Clean),
-            (&[(0, 0), (0, 0)], 0, IndexEnd::Zeros),
-            (&[(3, 100), (0, 0), (0, 0)], 1, IndexEnd::Zeros),
-            (&[(0, 0), (3, 100)], 0, IndexEnd::Damaged { index: 0 }),
-            (&[(3, 100), (3, 200)], 1, IndexEnd::Damaged { index: 1 }),
-            (&[(3, 100), (4, 100)], 1, IndexEnd::Damaged { index: 1 }),
-            (&[(3, 100), (7, 200), (5, 300), (9, 400)], 2, IndexEnd::Damaged { index: 2 }),
-            (&[(3, 100), (4, -1)], 1, IndexEnd::Damaged { index: 1 }),
-            (&[(-3, 100)], 0, IndexEnd::Damaged { index: 0 }),
-            (&[(0, 100)], 1, IndexEnd::Clean),
+        for (entries, used) in [
+            (&[][..], 0),
+            (&[(0, 0), (0, 0)], 0),
+            (&[(3, 100), (0, 0), (0, 0)], 1),
+            (&[(0, 0), (3, 100)], 0),
+            (&[(3, 100), (3, 200)], 1),
+            (&[(3, 100), (4, 100)], 1),
+            (&[(3, 100), (7, 200), (5, 300), (9, 400)], 2),
+            (&[(3, 100), (4, -1)], 1),
+            (&[(-3, 100)], 0),
+            (&[(0, 100)], 1),
         ] {
             let mut bytes = offsets(entries);
             let index = OffsetIndex::new(Offset(0), &bytes);
-            assert_eq!((index.entries().len(), index.end()), (used, end), "{entries:?}");
+            assert_eq!(index.entries().len(), used, "{entries:?}");
             assert_eq!(index.stored().len(), entries.len());
             bytes.extend_from_slice(&[0, 0, 0, 99, 0, 0, 9]);
             assert_eq!(OffsetIndex::new(Offset(0), &bytes).entries().len(), used, "{entries:?}");
@@ -392,22 +351,20 @@ mod tests {
 
     #[test]
     fn usable_part_of_a_time_index() {
-        for (entries, used, end) in [
-            (&[(0, 0), (0, 0)][..], 0, IndexEnd::Zeros),
-            (&[(1000, 0), (0, 0)], 1, IndexEnd::Zeros),
-            (&[(1000, 5), (1001, 5)], 2, IndexEnd::Clean),
-            (&[(1000, 5), (1000, 6)], 1, IndexEnd::Damaged { index: 1 }),
-            (&[(1000, 5), (1001, 4)], 1, IndexEnd::Damaged { index: 1 }),
-            (&[(-1, 5)], 0, IndexEnd::Damaged { index: 0 }),
+        for (entries, used) in [
+            (&[(0, 0), (0, 0)][..], 0),
+            (&[(1000, 0), (0, 0)], 1),
+            (&[(1000, 5), (1001, 5)], 2),
+            (&[(1000, 5), (1000, 6)], 1),
+            (&[(1000, 5), (1001, 4)], 1),
+            (&[(-1, 5)], 0),
         ] {
             let bytes = times(entries);
             let index = TimeIndex::new(Offset(0), &bytes);
-            assert_eq!((index.entries().len(), index.end()), (used, end), "{entries:?}");
+            assert_eq!(index.entries().len(), used, "{entries:?}");
         }
         let bytes = times(&[(1000, 5), (2000, 9)]);
         let index = TimeIndex::new(Offset(10), &bytes);
-        assert_eq!(index.floor(Timestamp(999)), None);
-        assert_eq!(index.floor(Timestamp(1999)).map(|entry| entry.offset), Some(Offset(15)));
         assert_eq!(index.last().map(|entry| entry.timestamp), Some(Timestamp(2000)));
     }
 

@@ -10,7 +10,7 @@ use crate::format::uuid::Uuid;
 
 /// The value of a LEADER_CHANGE record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeaderChange {
+pub(crate) struct LeaderChange {
     /// The version of this struct.
     pub version: i16,
     /// The node id of the new leader.
@@ -23,7 +23,7 @@ pub struct LeaderChange {
 
 /// The value of a SNAPSHOT_HEADER record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SnapshotHeader {
+pub(crate) struct SnapshotHeader {
     /// The version of this struct.
     pub version: i16,
     /// The append time of the last batch that the snapshot covers, in milliseconds since 1970.
@@ -32,14 +32,14 @@ pub struct SnapshotHeader {
 
 /// The value of a SNAPSHOT_FOOTER record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SnapshotFooter {
+pub(crate) struct SnapshotFooter {
     /// The version of this struct.
     pub version: i16,
 }
 
 /// The value of a KRAFT_VERSION record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KraftVersion {
+pub(crate) struct KraftVersion {
     /// The version of this struct.
     pub version: i16,
     /// The level of the feature `kraft.version`.
@@ -48,7 +48,7 @@ pub struct KraftVersion {
 
 /// The value of a KRAFT_VOTERS record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KraftVoters<'a> {
+pub(crate) struct KraftVoters<'a> {
     /// The version of this struct.
     pub version: i16,
     /// The voters of the metadata quorum.
@@ -57,7 +57,7 @@ pub struct KraftVoters<'a> {
 
 /// A voter of the metadata quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Voter<'a> {
+pub(crate) struct Voter<'a> {
     /// The voter's node id.
     pub id: i32,
     /// The id of the voter's metadata directory.
@@ -70,7 +70,7 @@ pub struct Voter<'a> {
 
 /// An address of a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Endpoint<'a> {
+pub(crate) struct Endpoint<'a> {
     /// The name of the listener, such as `CONTROLLER`.
     pub name: &'a [u8],
     /// A host name or an IP address.
@@ -84,7 +84,7 @@ impl LeaderChange {
     ///
     /// # Errors
     /// If it is cut short.
-    pub fn parse(value: &[u8]) -> Result<Self, RecordFault> {
+    pub(crate) fn parse(value: &[u8]) -> Result<Self, RecordFault> {
         let mut rest = Cursor::new(value);
         let voter = |rest: &mut Cursor<'_>| {
             let id = rest.i32()?;
@@ -104,7 +104,7 @@ impl SnapshotHeader {
     ///
     /// # Errors
     /// If it is cut short.
-    pub fn parse(value: &[u8]) -> Result<Self, RecordFault> {
+    pub(crate) fn parse(value: &[u8]) -> Result<Self, RecordFault> {
         let mut rest = Cursor::new(value);
         let header = Self { version: rest.i16()?, last_contained_log_timestamp: rest.i64()? };
         rest.skip_tags()?;
@@ -117,7 +117,7 @@ impl SnapshotFooter {
     ///
     /// # Errors
     /// If it is cut short.
-    pub fn parse(value: &[u8]) -> Result<Self, RecordFault> {
+    pub(crate) fn parse(value: &[u8]) -> Result<Self, RecordFault> {
         let mut rest = Cursor::new(value);
         let footer = Self { version: rest.i16()? };
         rest.skip_tags()?;
@@ -130,7 +130,7 @@ impl KraftVersion {
     ///
     /// # Errors
     /// If it is cut short.
-    pub fn parse(value: &[u8]) -> Result<Self, RecordFault> {
+    pub(crate) fn parse(value: &[u8]) -> Result<Self, RecordFault> {
         let mut rest = Cursor::new(value);
         let record = Self { version: rest.i16()?, kraft_version: rest.i16()? };
         rest.skip_tags()?;
@@ -143,7 +143,7 @@ impl<'a> KraftVoters<'a> {
     ///
     /// # Errors
     /// If it is cut short.
-    pub fn parse(value: &'a [u8]) -> Result<Self, RecordFault> {
+    pub(crate) fn parse(value: &'a [u8]) -> Result<Self, RecordFault> {
         let mut rest = Cursor::new(value);
         let version = rest.i16()?;
         let voters = array(&mut rest, Voter::read)?;

@@ -34,13 +34,12 @@ const MIN_SIZE_V1: i32 = 22;
 
 /// The header fields of a message of magic 0 or 1 that [`Record`] doesn't have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MessageInfo {
+struct MessageInfo {
     /// The version of the format: 0 or 1.
-    pub magic: u8,
-    /// The stored checksum. It matches the message's bytes.
-    pub crc: u32,
-    /// Whether the producer or the broker set the timestamp. For a message in a wrapper, the wrapper decides.
-    pub timestamp_type: TimestampType,
+    magic: u8,
+    /// The stored checksum.
+    crc: u32,
+    timestamp_type: TimestampType,
 }
 
 /// Reads and validates the header of an entry of magic 0 or 1.
@@ -181,7 +180,6 @@ pub(super) struct Messages<'s> {
     wrapper: Option<Wrapper>,
     before: Option<Offset>,
     index: u32,
-    last_message: Option<MessageInfo>,
     on_bad_message: OnBadMessage,
     bad: Option<BadMessages>,
 }
@@ -204,15 +202,8 @@ impl<'s> Messages<'s> {
         on_bad_message: OnBadMessage,
     ) -> Result<Self, BatchError> {
         let header = &batch.header;
-        let single = Self {
-            rest: batch.bytes,
-            wrapper: None,
-            before: None,
-            index: 0,
-            last_message: None,
-            on_bad_message,
-            bad: None,
-        };
+        let single =
+            Self { rest: batch.bytes, wrapper: None, before: None, index: 0, on_bad_message, bad: None };
         if header.codec == Codec::None {
             decoder.note_decoded(batch.bytes.len());
             return Ok(single);
@@ -227,10 +218,6 @@ impl<'s> Messages<'s> {
     /// The messages that are not read yet.
     pub(super) const fn rest(&self) -> &'s [u8] {
         self.rest
-    }
-
-    pub(super) const fn last_message(&self) -> Option<MessageInfo> {
-        self.last_message
     }
 
     pub(super) const fn bad_messages(&self) -> Option<BadMessages> {
@@ -283,7 +270,7 @@ impl<'s> Messages<'s> {
         self.rest = rest;
         self.before = self.wrapper.map(|_| offset);
         let message = Message::read(prefix, entry, self.index)?;
-        let mut info = message.start.info;
+        let info = message.start.info;
         let mut record = Record {
             offset,
             timestamp: message.start.timestamp,
@@ -295,10 +282,9 @@ impl<'s> Messages<'s> {
             if message.start.codec != Codec::None {
                 return Err(BatchError::InnerCodec { codec: message.start.codec });
             }
-            wrapper.stamp(&mut record, &mut info);
+            wrapper.stamp(&mut record, &info);
             check_crc(&info, entry, record.offset)?;
         }
-        self.last_message = Some(info);
         Ok(record)
     }
 
@@ -337,11 +323,10 @@ impl Wrapper {
     }
 
     /// Applies the wrapper's timestamp type to a message. Messages of magic 0 have no timestamp.
-    fn stamp(self, record: &mut Record<'_>, info: &mut MessageInfo) {
+    fn stamp(self, record: &mut Record<'_>, info: &MessageInfo) {
         if info.magic == 0 {
             return;
         }
-        info.timestamp_type = self.timestamp_type;
         if self.timestamp_type == TimestampType::LogAppendTime {
             record.timestamp = self.timestamp;
         }

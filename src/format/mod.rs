@@ -47,19 +47,19 @@
 
 pub mod batch;
 pub mod batch_builder;
-pub mod batch_rewriter;
+pub(crate) mod batch_rewriter;
 pub mod checkpoint;
 pub mod compression;
 pub mod control;
-pub mod crc32c;
-pub mod file_kind;
+pub(crate) mod crc32c;
+pub(crate) mod file_kind;
 pub(crate) mod flat;
 pub mod index;
-pub mod kraft_control;
-pub mod message_set;
+pub(crate) mod kraft_control;
+pub(crate) mod message_set;
 pub mod metadata_record;
 pub mod names;
-pub mod node_record;
+pub(crate) mod node_record;
 pub(crate) mod occupancy;
 pub mod partition_metadata;
 pub mod properties;
@@ -67,7 +67,7 @@ pub mod record;
 pub(crate) mod recut;
 pub mod schema;
 pub mod snapshot;
-pub mod unchecked;
+pub(crate) mod unchecked;
 pub mod uuid;
 
 mod codec;

@@ -47,6 +47,10 @@ pub(crate) const UNFINISHED: &str = "UNFINISHED";
 pub(crate) const NOTES: &str = "topicfs-notes.json";
 /// The file that marks a backup. Its capitals put it first in a bucket's listing.
 pub(crate) const BACKUP_MARK: &str = "TOPICFS-BACKUP";
+/// The directory of a backup that has the manifests of its runs.
+pub(crate) const BACKUP_RUNS: &str = "runs";
+/// The directory of a backup that has its segments and documents.
+pub(crate) const BACKUP_DATA: &str = "data";
 
 /// In a partition directory: the leader epochs and their start offsets.
 pub const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
@@ -317,8 +321,6 @@ pub enum Packing {
     Gzip,
     /// Compressed with zstd (RFC 8878).
     Zstd,
-    /// Encrypted by Aiven's plugin for tiered storage. Such files are not unpacked as a whole.
-    Encrypted,
 }
 
 impl Packing {
@@ -330,7 +332,6 @@ impl Packing {
         match self {
             Self::Gzip => ".gz",
             Self::Zstd => ".zst",
-            Self::Encrypted => "",
         }
     }
 
@@ -339,7 +340,6 @@ impl Packing {
         match self {
             Self::Gzip => &[0x1f, 0x8b, 8],
             Self::Zstd => &[0x28, 0xb5, 0x2f, 0xfd],
-            Self::Encrypted => &[],
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::format::batch::{Batch, Codec, HEADER_V2_LEN, Header, Limits, MIN_RECO
 use crate::format::compression::Decoder;
 use crate::format::cursor::Cursor;
 use crate::format::error::BatchError;
-use crate::format::message_set::{BadMessages, MessageInfo, Messages, OnBadMessage};
+use crate::format::message_set::{BadMessages, Messages, OnBadMessage};
 use crate::format::record::{Record, StoredRecord, TimestampType};
 use crate::units::{Offset, Timestamp};
 
@@ -50,14 +50,6 @@ impl<'s> Records<'s> {
         }
     }
 
-    /// The message's fields behind the last returned record. `None` in magic 2 and before the first record.
-    pub const fn message(&self) -> Option<MessageInfo> {
-        match &self.0 {
-            Kind::Batch(_) => None,
-            Kind::Set(messages) => messages.last_message(),
-        }
-    }
-
     /// The size of the entry without compression, in bytes. For magic 0 and 1 this is the size of the
     /// messages in it. Only valid before the first record is read.
     pub fn uncompressed_len(&self) -> usize {
@@ -73,12 +65,6 @@ impl<'s> Records<'s> {
             Kind::Batch(records) => records.rest.rest(),
             Kind::Set(messages) => messages.rest(),
         }
-    }
-
-    #[doc(hidden)]
-    #[deprecated = "use `uncompressed_len`"]
-    pub fn unpacked_len(&self) -> usize {
-        self.uncompressed_len()
     }
 }
 

@@ -37,12 +37,6 @@ impl ProducerEntry {
     pub fn largest_offset(&self) -> Option<Offset> {
         self.last_batch.map(|batch| batch.last_offset).max(self.current_txn_first_offset)
     }
-
-    #[doc(hidden)]
-    #[deprecated = "use `largest_offset`"]
-    pub fn last_known(&self) -> Option<Offset> {
-        self.largest_offset()
-    }
 }
 
 /// The last batch that a producer wrote.

@@ -21,7 +21,7 @@ const MESSAGE_ATTRIBUTES_AT: usize = 17;
 
 /// The header of an entry, not validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UncheckedHeader {
+pub(crate) enum UncheckedHeader {
     /// Magic 2 and above.
     Batch(BatchHeader),
     /// Magic 1 and below.
@@ -30,7 +30,7 @@ pub enum UncheckedHeader {
 
 /// The header of a batch of magic 2, not validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BatchHeader {
+pub(crate) struct BatchHeader {
     /// The offset of the first record.
     pub base_offset: i64,
     /// The last offset minus the base offset.
@@ -59,7 +59,7 @@ pub struct BatchHeader {
 
 /// The header of an entry of magic 0 or 1, not validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MessageHeader {
+pub(crate) struct MessageHeader {
     /// The message's offset. For a compressed message set, that of its last message.
     pub offset: i64,
     /// 0 or 1. Negative only if it is damaged.
@@ -74,7 +74,7 @@ pub struct MessageHeader {
 
 impl UncheckedHeader {
     /// Reads the header at the start of `bytes`. Returns `None` if there are too few bytes.
-    pub fn read(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         if Prefix::read(bytes)?.magic >= 2 {
             BatchHeader::read(bytes).map(Self::Batch)
         } else {
@@ -83,7 +83,7 @@ impl UncheckedHeader {
     }
 
     /// The last offset that the entry covers.
-    pub const fn last_offset(&self) -> i64 {
+    pub(crate) const fn last_offset(&self) -> i64 {
         match self {
             Self::Batch(batch) => batch.last_offset(),
             Self::Message(message) => message.offset,
@@ -111,14 +111,14 @@ impl BatchHeader {
     }
 
     /// The last offset that the batch covers.
-    pub const fn last_offset(&self) -> i64 {
+    pub(crate) const fn last_offset(&self) -> i64 {
         // The delta is 32 bits wide.
         #[expect(clippy::as_conversions, reason = "i32 to i64 loses nothing; From isn't const")]
         self.base_offset.wrapping_add(self.last_offset_delta as i64)
     }
 
     /// The sequence number of the last record; -1 if there is none.
-    pub const fn last_sequence(&self) -> i32 {
+    pub(crate) const fn last_sequence(&self) -> i32 {
         match self.base_sequence {
             -1 => -1,
             base => sequence_after(base, self.last_offset_delta),
@@ -126,7 +126,7 @@ impl BatchHeader {
     }
 
     /// Whether the producer or the broker set the timestamps.
-    pub const fn timestamp_type(&self) -> TimestampType {
+    pub(crate) const fn timestamp_type(&self) -> TimestampType {
         if self.attributes & LOG_APPEND_TIME == 0 {
             TimestampType::CreateTime
         } else {
@@ -135,17 +135,17 @@ impl BatchHeader {
     }
 
     /// Whether the batch belongs to a transaction.
-    pub const fn is_transactional(&self) -> bool {
+    pub(crate) const fn is_transactional(&self) -> bool {
         self.attributes & 0x10 != 0
     }
 
     /// Whether the records are control records.
-    pub const fn is_control(&self) -> bool {
+    pub(crate) const fn is_control(&self) -> bool {
         self.attributes & 0x20 != 0
     }
 
     /// The time from which compaction may remove the batch's tombstones and markers (KIP-534).
-    pub const fn delete_horizon(&self) -> Option<i64> {
+    pub(crate) const fn delete_horizon(&self) -> Option<i64> {
         if self.attributes & 0x40 == 0 { None } else { Some(self.base_timestamp) }
     }
 
@@ -153,7 +153,7 @@ impl BatchHeader {
     ///
     /// # Errors
     /// If the stored number belongs to no codec.
-    pub fn codec(&self) -> Result<Codec, BatchError> {
+    pub(crate) fn codec(&self) -> Result<Codec, BatchError> {
         Codec::of(2, self.attributes)
     }
 
@@ -161,7 +161,7 @@ impl BatchHeader {
     ///
     /// # Errors
     /// If the records can't be decompressed, or their count is negative.
-    pub fn records<'s>(
+    pub(crate) fn records<'s>(
         &self,
         entry: &'s [u8],
         decoder: &'s mut Decoder,
@@ -193,7 +193,7 @@ const fn sequence_after(sequence: i32, increment: i32) -> i32 {
 
 /// A record of a batch of magic 2, not validated.
 #[derive(Debug, Clone, Copy)]
-pub struct UncheckedRecord<'a> {
+pub(crate) struct UncheckedRecord<'a> {
     /// The batch's base offset plus the record's delta.
     pub offset: i64,
     /// In milliseconds since 1970.
@@ -210,7 +210,7 @@ pub struct UncheckedRecord<'a> {
 
 /// The records of a batch of magic 2, in order. The iterator ends after the first error.
 #[derive(Debug)]
-pub struct UncheckedRecords<'s> {
+pub(crate) struct UncheckedRecords<'s> {
     header: BatchHeader,
     rest: Cursor<'s>,
     count: u32,
@@ -277,7 +277,7 @@ impl MessageHeader {
     }
 
     /// Whether the producer or the broker set the timestamp.
-    pub const fn timestamp_type(&self) -> TimestampType {
+    pub(crate) const fn timestamp_type(&self) -> TimestampType {
         match (self.magic, self.attributes & LOG_APPEND_TIME) {
             (0, _) => TimestampType::NoTimestamp,
             (_, 0) => TimestampType::CreateTime,
@@ -289,7 +289,7 @@ impl MessageHeader {
     ///
     /// # Errors
     /// If the stored number belongs to no codec.
-    pub fn codec(&self) -> Result<Codec, BatchError> {
+    pub(crate) fn codec(&self) -> Result<Codec, BatchError> {
         // Kafka recognizes the number of zstd here too, although it can't read such a set.
         Codec::of(2, self.attributes)
     }
@@ -298,7 +298,7 @@ impl MessageHeader {
     ///
     /// # Errors
     /// If the set can't be decompressed, or is empty.
-    pub fn messages<'s>(
+    pub(crate) fn messages<'s>(
         &self,
         entry: &'s [u8],
         decoder: &'s mut Decoder,
@@ -357,7 +357,7 @@ fn split_message(set: &[u8]) -> Result<Option<Split<'_>>, BatchError> {
 
 /// A message of magic 0 or 1, not validated. If a field lies outside the message, its method returns `None`.
 #[derive(Debug, Clone, Copy)]
-pub struct UncheckedMessage<'a> {
+pub(crate) struct UncheckedMessage<'a> {
     /// The absolute offset.
     pub offset: i64,
     /// The stored CRC-32.
@@ -383,12 +383,12 @@ impl<'a> UncheckedMessage<'a> {
     }
 
     /// Whether the checksum matches the bytes.
-    pub fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.crc == crc32fast::hash(self.bytes.get(16..).unwrap_or_default())
     }
 
     /// In milliseconds since 1970; -1 in magic 0. `None` if the field lies outside the message.
-    pub fn timestamp(&self) -> Option<i64> {
+    pub(crate) fn timestamp(&self) -> Option<i64> {
         match (self.magic, self.append_time) {
             (0, _) => Some(-1),
             (_, Some(timestamp)) => Some(timestamp),
@@ -397,22 +397,22 @@ impl<'a> UncheckedMessage<'a> {
     }
 
     /// The size of the key in bytes, negative for null. `None` if the field lies outside the message.
-    pub fn key_size(&self) -> Option<i32> {
+    pub(crate) fn key_size(&self) -> Option<i32> {
         Cursor::new(self.bytes.get(self.key_size_at()..)?).i32().ok()
     }
 
     /// The size of the value in bytes, negative for null. `None` if the field lies outside the message.
-    pub fn value_size(&self) -> Option<i32> {
+    pub(crate) fn value_size(&self) -> Option<i32> {
         Cursor::new(self.bytes.get(self.value_size_at()?..)?).i32().ok()
     }
 
     /// The key; `Some(None)` is a null key. `None` if the field lies outside the message.
-    pub fn key(&self) -> Option<Option<&'a [u8]>> {
+    pub(crate) fn key(&self) -> Option<Option<&'a [u8]>> {
         Cursor::new(self.bytes.get(self.key_size_at()..)?).nullable_bytes().ok()
     }
 
     /// The value; `Some(None)` is a null value. `None` if the field lies outside the message.
-    pub fn value(&self) -> Option<Option<&'a [u8]>> {
+    pub(crate) fn value(&self) -> Option<Option<&'a [u8]>> {
         Cursor::new(self.bytes.get(self.value_size_at()?..)?).nullable_bytes().ok()
     }
 
@@ -428,7 +428,7 @@ impl<'a> UncheckedMessage<'a> {
 
 /// The messages of an entry of magic 0 or 1. The iterator ends after the first error.
 #[derive(Debug)]
-pub struct UncheckedMessages<'s> {
+pub(crate) struct UncheckedMessages<'s> {
     rest: &'s [u8],
     wrapper: Option<MessageHeader>,
     /// The base of relative offsets; 0 if they are absolute.

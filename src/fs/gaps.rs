@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
+use crate::archive::backup::opening::OpenRun;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AllItem, AllKind, Item, Node, PartitionKey};
 use crate::fs::names::selection::{Coverage, NodeSelection};
 use crate::log::LogError;
-use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::ALL_OFFSETS;
 use crate::opened::time_names::Unit;

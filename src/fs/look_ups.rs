@@ -33,6 +33,7 @@ impl Fs {
     ///
     /// # Errors
     /// [`FsError::NotFound`], or if the source can't be read.
+    #[cfg(feature = "internals")]
     pub fn lookup(&self, parent: u64, name: &OsStr) -> Result<(Attributes, Duration), FsError> {
         self.answer_lookup(Question {
             caller: None,

@@ -24,8 +24,6 @@
 //!    records that a file lacks, and `narrowing` the size of a scan.
 //! 6. Nodes, the grammar of names, and errors.
 //!
-//! [`request`] and `released` only have wrappers for programs that were written against an earlier release.
-//!
 //! Each part of `Fs` takes what it needs from the others as arguments.
 //!
 //! | part | where | holds |
@@ -36,37 +34,22 @@
 //! | `Rights` | `attributes::rights` | the permissions of the source's files |
 //! | `Writing` | `appending` | the directories or the cluster that a mount appends to, and refused lines |
 
-pub mod appending;
+pub(crate) mod appending;
 pub mod attributes;
 mod call;
-pub mod content;
-pub mod coordinators;
+pub(crate) mod content;
+pub(crate) mod coordinators;
 pub mod error;
 pub(crate) mod gaps;
 mod idle;
 mod log_ends;
 mod look_ups;
-pub mod metrics;
+pub(crate) mod metrics;
 pub mod mounted;
 pub mod names;
 pub(crate) mod narrowing;
 pub mod open_files;
 mod operations;
-mod released;
 mod renewal;
-pub mod request;
 mod schemas;
 mod silence;
-
-// The paths of the first release.
-#[doc(hidden)]
-pub use {
-    crate::opened::options::{self, topic_configs, topic_options},
-    appending::topics,
-    attributes::{caching, stat},
-    content::{files, manifest, overview},
-    error::FsError,
-    mounted::Fs,
-    names::{by_key, forgetting, inodes, key_names, listing, lookup, node, node::Node, time_names, walk},
-    open_files::{follow, growing, handles, measuring, waiting},
-};

@@ -19,6 +19,7 @@ use crate::fs::names::lookup::Resolver;
 use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::names::{Names, all};
 use crate::fs::open_files::OpenFiles;
+use crate::fs::open_files::waiting::IsWanted;
 use crate::fs::open_files::waiting::Waiting;
 use crate::opened::options::Options;
 use crate::opened::options::topic_configs::TopicConfigs;
@@ -26,7 +27,6 @@ use crate::opened::options::topic_configs::TopicConfigs;
 use crate::catalog::Catalog;
 use crate::catalog::coordinators::Coordinators;
 use crate::fs::silence::Silences;
-use crate::log::LogError;
 use crate::log::metadata::Cluster;
 use crate::opened::source::{Opened, OpenedSource};
 use crate::opened::views::{OfTopic, Views};
@@ -34,9 +34,6 @@ use crate::storage::watch::Watch;
 use crate::threads::signal::Signal;
 use crate::view::formats::format::Formats;
 use crate::view::records::partition_view::PartitionView;
-
-#[doc(hidden)]
-pub use crate::fs::open_files::{handles::Read, waiting::IsWanted};
 
 /// A source, and everything that the mount remembers about it.
 #[derive(Debug)]
@@ -77,13 +74,15 @@ impl Fs {
     ///
     /// # Errors
     /// If the source can't be opened, see [`Catalog::open`].
-    pub fn open(spec: &str, mut options: Options, config_text: String) -> Result<Self, LogError> {
+    #[cfg(feature = "internals")]
+    pub fn open(spec: &str, mut options: Options, config_text: String) -> Result<Self, crate::log::LogError> {
         let source = options.open_source(spec, &options.archive_access())?;
         source.unpack_in(options.unpack_room());
         Ok(Self::of(source, options, config_text))
     }
 
     /// Shows the partitions of an open source.
+    #[cfg(feature = "internals")]
     pub fn of(source: Catalog, options: Options, config_text: String) -> Self {
         Self::showing(OpenedSource::new(source, options), config_text)
     }

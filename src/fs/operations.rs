@@ -3,10 +3,9 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::SystemTime;
 
 use crate::fs::attributes::caching::{ReadMode, Validity};
 use crate::fs::attributes::callers::{Purpose, SizeNeed};
@@ -382,6 +381,7 @@ impl Fs {
     ///
     /// # Errors
     /// If the source can't be read.
+    #[cfg(feature = "internals")]
     pub fn stat_measured(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<Attributes, FsError> {
         self.stat_for(0, ino, Purpose::Library, is_wanted)
     }
@@ -529,11 +529,6 @@ impl Fs {
     /// several directories.
     pub fn note_silence(&self, directory: Option<&Path>) {
         self.silences.note(directory.unwrap_or(Path::new(&self.source.spec)));
-    }
-
-    /// Returns the data directories that have stopped answering, and when their requests last failed.
-    pub fn silent_directories(&self) -> Vec<(PathBuf, SystemTime)> {
-        self.silences.all()
     }
 
     /// Waits for the index or the time that is needed to look up `name`.

@@ -17,9 +17,10 @@ use fuser::{
 use crate::fs::attributes::caching::ReadMode;
 use crate::fs::attributes::callers::Purpose;
 use crate::fs::metrics::requests::Operation;
-use crate::fs::mounted::{Fs, Read};
+use crate::fs::mounted::Fs;
+use crate::fs::names::inodes::Entry;
 use crate::fs::open_files::follow::FollowFile;
-use crate::fs::open_files::handles::Entry;
+use crate::fs::open_files::handles::Read;
 use crate::fs::open_files::locks::{Lock, LockFamily};
 use crate::fuse::Adapter;
 use crate::fuse::calls::{call, count_refusal, count_request, guard};

@@ -12,7 +12,7 @@ use crate::fs::names::forgetting::Forget;
 /// the kernel waits for running reads of the same pages and look-ups in the same directory, which would be a
 /// deadlock. Threads that serve requests do raise
 /// sizes: [`crate::fs::attributes::sizes`] explains why no reader has locked those pages.
-pub fn begin(fs: &Arc<Fs>, notifier: Notifier) {
+pub(crate) fn begin(fs: &Arc<Fs>, notifier: Notifier) {
     let sizes = notifier.clone();
     fs.raise_sizes_by(move |ino, at, bytes| {
         if let Err(error) = sizes.store(INodeNo(ino), at, bytes) {

@@ -23,12 +23,12 @@ mod calls;
 mod connection;
 mod exact_sizes;
 mod followers;
-pub mod forget;
+pub(crate) mod forget;
 mod locks;
 mod replies;
 mod requests;
 mod threads;
-pub mod touch;
+pub(crate) mod touch;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -50,14 +50,14 @@ use requests::{Answer, Reply, Requests as RunningRequests};
 use threads::Threads;
 
 /// The number of threads that read requests from the kernel.
-pub fn request_threads() -> usize {
+pub(crate) fn request_threads() -> usize {
     let cores = std::thread::available_parallelism().map_or(2, usize::from);
     (2 * cores).clamp(4, 16) + threads::RESERVED
 }
 
 /// Answers the kernel's requests with a file system.
 #[derive(Debug)]
-pub struct Adapter {
+pub(crate) struct Adapter {
     fs: Arc<Fs>,
     running: RunningRequests,
     threads: Arc<Threads>,
@@ -69,7 +69,7 @@ pub struct Adapter {
 
 impl Adapter {
     /// Creates an adapter for `fs`, and starts to close its idle files.
-    pub fn new(fs: Arc<Fs>) -> Self {
+    pub(crate) fn new(fs: Arc<Fs>) -> Self {
         fs.close_idle_files();
         let notified_fs = fs.clone();
         let threads = Arc::new(Threads::new(request_threads(), move |source| {

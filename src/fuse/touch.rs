@@ -13,7 +13,7 @@ use rustix::fs::{AtFlags, Timespec, Timestamps, UTIME_NOW, UTIME_OMIT, utimensat
 use crate::fs::mounted::Fs;
 
 /// Starts the thread. [`Fs::end_follows`] ends it, which also closes `root`.
-pub fn begin(fs: Arc<Fs>, root: OwnedFd) {
+pub(crate) fn begin(fs: Arc<Fs>, root: OwnedFd) {
     fs.open_files.growing.enable();
     let body = move || {
         loop {

@@ -6,8 +6,8 @@
 //! writes is copied.
 //!
 //! ```
-//! use topicfs::view::lines::LineFormat;
-//! use topicfs::view::lines::assembler::{LineAssembler, LineEnd};
+//! use topicfs::internals::input::LineFormat;
+//! use topicfs::internals::input::assembler::{LineAssembler, LineEnd};
 //!
 //! let mut assembler = LineAssembler::new(LineFormat::Text, 1 << 20);
 //! assert_eq!(assembler.begin(b"one\ntw").lines().count(), 1); // dropped, so nothing is accepted
@@ -27,9 +27,6 @@ use std::ops::Range;
 use crate::input::LineFormat;
 use crate::input::ends::{Ends, Place};
 use crate::input::error::LineError;
-
-#[doc(hidden)]
-pub use PendingWrite as Pending;
 
 /// The largest buffer, in bytes, that is kept for later lines after a line is complete.
 const MAX_IDLE_BYTES: usize = 64 * 1024;

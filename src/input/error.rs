@@ -7,9 +7,6 @@ use std::fmt::{self, Write as _};
 
 use crate::units::printable::Printable;
 
-#[doc(hidden)]
-pub use RecordPart as Place;
-
 /// The reason why a line can't be read as a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]

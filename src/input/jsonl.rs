@@ -32,7 +32,7 @@ use crate::view::formats::encoding::Encoding;
 ///
 /// # Errors
 /// If the line is not a valid record.
-pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
+pub(crate) fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
     parse_with(line, &Encoder::default()).map(Parsed::into_record)
 }
 

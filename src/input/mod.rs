@@ -21,25 +21,23 @@ pub mod assembler;
 pub(crate) mod csv;
 mod dead_letters;
 mod ends;
-pub mod error;
+pub(crate) mod error;
 mod exports;
 #[expect(clippy::module_inception, reason = "it was released as `view::lines::input`")]
-pub mod input;
-pub mod jsonl;
+pub(crate) mod input;
+pub(crate) mod jsonl;
 mod lookalikes;
 pub(crate) mod reader;
 mod record;
 mod refusal;
-mod released;
-pub mod tsv;
+pub(crate) mod tsv;
 mod types;
 mod values;
 pub mod writer;
 
-pub use record::{LineHeader, LineRecord};
+pub(crate) use record::LineRecord;
 
 use std::borrow::Cow;
-use std::cell::LazyCell;
 use std::ops::Deref;
 
 use crate::decode::{Encoder, Notation, Provenance};
@@ -110,9 +108,10 @@ impl LineFormat {
 /// # Errors
 /// If the line isn't a valid record. Never fails for [`LineFormat::Text`], [`LineFormat::Nul`] and
 /// [`LineFormat::Blob`].
+#[cfg(feature = "internals")]
 pub fn parse(format: LineFormat, line: &[u8]) -> Result<LineRecord<'_>, LineError> {
     // Only `.jsonl` needs an encoder, and making one would add a fifth to the time of a line of `.tsv`.
-    parse_with(format, line, LazyCell::new(Encoder::default)).map(Parsed::into_record)
+    parse_with(format, line, std::cell::LazyCell::new(Encoder::default)).map(Parsed::into_record)
 }
 
 /// Like [`parse`], with the schemas of a topic.

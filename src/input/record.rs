@@ -8,7 +8,7 @@ use crate::format::record::Header;
 use crate::units::{PartitionId, Timestamp};
 
 /// A header's name and value.
-pub type LineHeader<'a> = (Cow<'a, [u8]>, Option<Cow<'a, [u8]>>);
+pub(super) type LineHeader<'a> = (Cow<'a, [u8]>, Option<Cow<'a, [u8]>>);
 
 /// A record as it was read from its line.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -27,14 +27,6 @@ use crate::units::Timestamp;
 /// A column with this text is null.
 const NULL: &[u8] = b"\\N";
 
-/// Reads a line.
-///
-/// # Errors
-/// If the number of columns is wrong, or a column is invalid.
-pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
-    parse_row(line).map(Parsed::into_record)
-}
-
 #[inline]
 pub(super) fn parse_row(line: &[u8]) -> Result<Parsed<'_>, LineError> {
     let mut fields = Fields { rest: Some(line) };
@@ -187,6 +179,10 @@ fn byte_of(radix: u32, digits: &[u8]) -> Option<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
+        parse_row(line).map(Parsed::into_record)
+    }
     use crate::units::Timestamp;
 
     type Pair = (Option<Vec<u8>>, Option<Vec<u8>>);

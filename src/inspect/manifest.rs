@@ -10,11 +10,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::archive::{Access, Archives};
 use crate::format::batch::{BadMessages, Batch, BatchError, Decoder, Limits};
 use crate::format::file_kind::FileKind;
 use crate::format::names::{FileState, PackedSegment, Packing};
 use crate::log::LogError;
-use crate::log::archive::{Access, Archives};
 use crate::log::batches::heads;
 use crate::log::batches::scan::{Damage, Scanner, Start, Step, Tail};
 use crate::log::segment::file_state::may_be_written;
@@ -32,7 +32,7 @@ const MAX_DISTINCT: usize = 65_536;
 
 /// A file to examine.
 #[derive(Debug, Clone)]
-pub struct Item {
+pub(crate) struct Item {
     /// The file's path. It begins with the path that the user named.
     pub path: PathBuf,
     /// The kind of file, by its name.
@@ -147,7 +147,7 @@ impl<T: Ord> Distinct<T> {
 ///
 /// # Errors
 /// [`LogError::NotASource`] if a path doesn't exist, or a properties file names no directories.
-pub fn paths(spec: &str) -> Result<Vec<PathBuf>, LogError> {
+pub(crate) fn paths(spec: &str) -> Result<Vec<PathBuf>, LogError> {
     let mut paths = Vec::new();
     for part in spec::split_spec(spec) {
         spec::expand(&part, &mut paths)?;
@@ -175,7 +175,7 @@ pub(crate) fn attach(spec: &str, archives: &mut Archives, access: &Access) -> Re
 
 /// Returns all files at and below `path`: directory by directory, sorted by name. `links` says what to do with partition directories
 /// that are symbolic links.
-pub fn list(path: &Path, links: Links) -> Vec<Item> {
+pub(crate) fn list(path: &Path, links: Links) -> Vec<Item> {
     let mut items = Vec::new();
     match files::stat(path) {
         Ok(meta) if meta.is_dir() => list_directory(path, links, &mut items),
@@ -187,7 +187,7 @@ pub fn list(path: &Path, links: Links) -> Vec<Item> {
 
 /// The handling of symbolic links to directories, right below a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Links {
+pub(crate) enum Links {
     /// List the links themselves.
     Listed,
     /// List the files in the directories.
@@ -260,7 +260,7 @@ pub enum Depth {
 
 /// Options for examining files.
 #[derive(Debug, Clone, Copy)]
-pub struct Examination<'a> {
+pub(crate) struct Examination<'a> {
     /// How thoroughly each file is examined.
     pub depth: Depth,
     /// Limits for the memory that one batch may take.
@@ -270,7 +270,7 @@ pub struct Examination<'a> {
 }
 
 /// Reads a file. `progress` is called with the number of bytes read since its last call.
-pub fn examine(item: &Item, how: Examination<'_>, progress: &dyn Fn(u64)) -> Entry {
+pub(crate) fn examine(item: &Item, how: Examination<'_>, progress: &dyn Fn(u64)) -> Entry {
     let mut entry = Entry {
         path: item.path.clone(),
         kind: item.kind,

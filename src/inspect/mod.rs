@@ -9,7 +9,7 @@
 //! | [`diff`] | compares two copies of a partition |
 //! | [`salvage`] | copies everything sound into new data directories |
 
-pub mod diff;
-pub mod manifest;
+pub(crate) mod diff;
+pub(crate) mod manifest;
 pub mod salvage;
 pub mod verify;

@@ -9,8 +9,8 @@ use std::ops::{ControlFlow, Range};
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use crate::archive::backup::topics::LastBatch;
 use crate::format::record::{Header, Record};
-use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
 use crate::reader::plan::count;
 use crate::reader::stretch;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use crate::archive::backup::topics::{Commit, Commits};
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::catalog::coordinators::groups::{Group, GroupType};
 use crate::client::ErrorKind;
 use crate::jobs::selection::some_of;
-use crate::log::backup::topics::{Commit, Commits};
 use crate::net::retry::Pauses;
 use crate::opened::error::LookUpError;
 use crate::opened::groups;

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use crate::archive::backup::topics::LastBatch;
 use crate::format::batch::Batch;
 use crate::format::recut;
 use crate::log::LogError;
-use crate::log::backup::topics::LastBatch;
 use crate::log::partition::Partition;
 use crate::opened::source::Opened;
 use crate::units::{LeaderEpoch, Offset};

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use crate::archive::backup::topics::Commit;
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::client::probes::{HIDDEN_PARTITIONS, probe_names};
 use crate::client::{At, BrokerId, ClientError, Cluster, Committed, ErrorKind};
 use crate::jobs::commits::{self, GroupOffsets, HANDOVER_TIME};
-use crate::log::backup::topics::Commit;
 use crate::net::retry::Pauses;
 use crate::opened::source::Opened;
 use crate::threads::side_by_side::Crew;

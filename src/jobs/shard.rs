@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, BinaryHeap};
 use std::fmt;
 use std::str::FromStr;
 
-use crate::log::backup::names::hash_of;
+use crate::archive::backup::names::hash_of;
 use crate::units::PartitionId;
 
 /// Far more machines than a cluster can serve.

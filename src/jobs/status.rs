@@ -4,10 +4,10 @@ use crate::log::gap::{Cause, Gap};
 use crate::view::scope::Scope;
 
 /// The exit code if a command found a problem.
-pub const FOUND_WRONG: u8 = 1;
+pub(crate) const FOUND_WRONG: u8 = 1;
 
 /// The exit code if a command could not do its work.
-pub const COULD_NOT_RUN: u8 = 2;
+pub(crate) const COULD_NOT_RUN: u8 = 2;
 
 /// The commands that get gaps as data. The others read files, which warn or fail by `on_damage`.
 #[derive(Debug, Clone, Copy)]

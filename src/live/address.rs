@@ -18,7 +18,7 @@ const BROKER_SUFFIX: &str = "/broker-";
 ///
 /// # Errors
 /// [`LogError::NotASource`] if the address or the file can't be used.
-pub fn settings_of(spec: &str, timeout: Option<Duration>) -> Result<Option<Settings>, LogError> {
+pub(crate) fn settings_of(spec: &str, timeout: Option<Duration>) -> Result<Option<Settings>, LogError> {
     settings_with(spec, timeout, &ClientOptions::default())
 }
 

@@ -69,8 +69,8 @@ mod validation;
 mod walks;
 mod wants;
 
-pub use crate::log::source::spec::CLUSTER_SCHEME;
-pub use address::settings_of;
+pub(crate) use crate::log::source::spec::CLUSTER_SCHEME;
+pub(crate) use address::settings_of;
 pub(crate) use address::{names_cluster, registry_of, settings_with};
 pub(crate) use failures::failure;
 
@@ -105,7 +105,7 @@ use crate::units::{LeaderEpoch, Offset, Position, Timestamp};
 
 /// A live cluster, or the replicas on one of its brokers.
 #[derive(Debug)]
-pub struct ClusterSource {
+pub(crate) struct ClusterSource {
     path: Arc<Path>,
     shared: Arc<Shared>,
 }
@@ -121,7 +121,7 @@ impl ClusterSource {
     ///
     /// # Errors
     /// If no broker answers, or if the settings name a broker that isn't running.
-    pub fn open(settings: Settings, limits: Limits) -> Result<Self, LogError> {
+    pub(crate) fn open(settings: Settings, limits: Limits) -> Result<Self, LogError> {
         let path: Arc<Path> = address::name_of(&settings).into();
         let cluster = Cluster::new(settings);
         let metadata = cluster.metadata().map_err(|error| failure(&path, "list the topics", &error))?;
@@ -134,7 +134,7 @@ impl ClusterSource {
     }
 
     /// Names the cluster in messages: `kafka://HOST:PORT`.
-    pub const fn path(&self) -> &Arc<Path> {
+    pub(crate) const fn path(&self) -> &Arc<Path> {
         &self.path
     }
 
@@ -297,15 +297,11 @@ impl Source for ClusterSource {
         }
     }
 
-    fn live_cluster(&self) -> Option<&Cluster> {
-        Some(&self.shared.cluster)
-    }
-
     fn on_demand(&self) -> Option<&dyn OnDemand> {
         Some(self)
     }
 
-    fn has_loose_bounds(&self) -> bool {
+    fn makes_segments(&self) -> bool {
         true
     }
 
@@ -410,10 +406,6 @@ impl OnDemand for ClusterSource {
 
     fn expect_reads(&self, reads: Reads) {
         self.shared.reads_once.store(reads == Reads::Once, Ordering::Relaxed);
-    }
-
-    fn expected_reads(&self) -> Reads {
-        if self.shared.reads_once.load(Ordering::Relaxed) { Reads::Once } else { Reads::Repeated }
     }
 
     fn bypass_cache(&self) {

@@ -1,4 +1,4 @@
-//! Reads Kafka's logs by the rules of Kafka's loader: batches, segments and partitions, from directories, archives and backups.
+//! Reads Kafka's logs by the rules of Kafka's loader: batches, segments and partitions.
 //!
 //! This layer reads past damage, looks up offsets, and notices when a broker appends, begins a segment, deletes or truncates. It
 //! changes no log of a source, and knows nothing of FUSE, inodes, rendering or errno.
@@ -6,8 +6,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
-//! | [`archive`] | opens tar files, buckets and backups |
-//! | `backup`, `notes` | our own formats: the files of a backup; the notes of a copy |
+//! | `notes` | our own format for the notes of a copy, a backup or a repair |
 //! | `pattern` | the names and patterns by which users choose partitions; all commands share this matcher |
 //! | `wanted` | the only topics that a command reads |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
@@ -23,32 +22,26 @@
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
 //! | [`derived`] | indexes, producer state and leader epochs, made from batches |
-//! | `released` | the paths and methods that earlier releases had |
 //!
 //! `partition` lists a partition again when its source reports a change. Segments that have not changed stay the same objects.
 //! `segment` opens a segment through the source, and compares the last bytes that were read with those that are there now.
 
-pub mod archive;
-pub(crate) mod backup;
 pub mod batches;
 pub(crate) mod cleaner;
 pub mod derived;
 pub(crate) mod gap;
-pub mod keys;
-pub mod listed;
+pub(crate) mod keys;
+pub(crate) mod listed;
 pub mod metadata;
 pub(crate) mod notes;
 pub mod partition;
 pub(crate) mod pattern;
 pub mod problem;
-pub mod quick_summary;
-mod released;
+pub(crate) mod quick_summary;
 pub mod segment;
 pub mod sidecar;
 pub mod source;
-pub mod transactions;
+pub(crate) mod transactions;
 pub(crate) mod wanted;
 
 pub use crate::storage::error::LogError;
-#[doc(hidden)]
-pub use released::*;

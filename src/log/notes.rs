@@ -104,7 +104,7 @@ pub(crate) struct CopyNote {
 pub(in crate::log) struct CachedNotes(Mutex<Option<(FileId, FileState, Arc<Notes>)>>);
 
 /// Fails for JSON of ours that a later release has written. Other faults are left to its parser.
-pub(in crate::log) fn check_version(bytes: &[u8], known: u64) -> Result<(), String> {
+pub(crate) fn check_version(bytes: &[u8], known: u64) -> Result<(), String> {
     #[derive(Deserialize)]
     struct Versioned {
         version: u64,

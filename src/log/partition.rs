@@ -33,9 +33,6 @@ use crate::storage::touches::{Touched, Touches};
 use crate::storage::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Position};
 
-#[doc(hidden)]
-pub use {crate::log::source::Origin, LocatedBatch as Found};
-
 /// One replica of a partition.
 #[derive(Debug)]
 pub struct Partition {
@@ -419,12 +416,6 @@ impl Partition {
     /// See [`Source::makes_segments`](crate::log::source::Source::makes_segments).
     pub fn makes_segments(&self) -> bool {
         self.shared.source.makes_segments()
-    }
-
-    /// Whether the source makes its segments itself.
-    #[deprecated = "use `read_cost` or `makes_segments`"]
-    pub fn is_live(&self) -> bool {
-        self.makes_segments()
     }
 
     /// Returns the smallest offset that may still be on disk.

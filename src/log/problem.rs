@@ -48,14 +48,6 @@ macro_rules! kinds {
                 }
             }
 
-            #[doc(hidden)]
-            #[deprecated = "the manual's page on `verify` explains each kind"]
-            pub const fn meaning(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $meaning,)+
-                }
-            }
-
             /// How serious this kind is.
             pub const fn severity(self) -> Severity {
                 match self {

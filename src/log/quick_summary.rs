@@ -5,9 +5,6 @@ use crate::log::partition::Partition;
 use crate::log::source::TimeQuery;
 use crate::units::{Offset, Timestamp};
 
-#[doc(hidden)]
-pub use QuickSummary as Glance;
-
 /// The most bytes to read after the last index entry. By default, a broker writes an entry every 4 KiB.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The most segments to search for the last batch. New segments are empty.
@@ -15,7 +12,7 @@ const MAX_SEGMENTS: usize = 4;
 
 /// A quick summary of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct QuickSummary {
+pub(crate) struct QuickSummary {
     /// The first offset that may be on disk.
     pub first_on_disk: Offset,
     /// The log start offset.
@@ -34,7 +31,7 @@ impl QuickSummary {
     ///
     /// # Errors
     /// If the partition can't be listed or read.
-    pub fn of(partition: &Partition) -> Result<Self, LogError> {
+    pub(crate) fn of(partition: &Partition) -> Result<Self, LogError> {
         if partition.is_listed() { look(partition) } else { look(&partition.apart()) }
     }
 }

@@ -17,11 +17,11 @@ pub(crate) enum Chosen<'a> {
 
 impl<'a> Chosen<'a> {
     /// A name that is no topic may be a file about all topics, or a mistake that needs them for its hint.
-    pub(super) fn new(wanted: Option<&'a WantedTopics>, is_topic: impl Fn(&str) -> bool) -> Self {
+    pub(crate) fn new(wanted: Option<&'a WantedTopics>, is_topic: impl Fn(&str) -> bool) -> Self {
         wanted.filter(|wanted| wanted.named.iter().all(|name| is_topic(name))).map_or(Self::All, Self::Only)
     }
 
-    pub(super) fn has(self, topic: &str) -> bool {
+    pub(crate) fn has(self, topic: &str) -> bool {
         match self {
             Self::All => true,
             Self::Only(wanted) => wanted.schemas == topic || wanted.named.iter().any(|name| name == topic),

@@ -10,7 +10,7 @@ use super::sys::{self, ClosedPipe, Fork};
 
 /// Which of the two processes this is.
 #[derive(Debug)]
-pub enum Process {
+pub(crate) enum Process {
     /// The process that the shell waits for.
     Parent(Waiter),
     /// The process that mounts and serves.
@@ -19,14 +19,14 @@ pub enum Process {
 
 /// Waits in the parent until the child serves.
 #[derive(Debug)]
-pub struct Waiter {
+pub(crate) struct Waiter {
     pipe: PipeReader,
     child: i32,
 }
 
 /// Tells the parent whether mounting succeeded.
 #[derive(Debug)]
-pub enum Reporter {
+pub(crate) enum Reporter {
     /// There is no parent that waits: the user started this process in the foreground.
     Foreground,
     /// The parent reads from this pipe.
@@ -40,7 +40,7 @@ const SERVES: u8 = 0;
 ///
 /// # Errors
 /// If the process has threads already, or the system has no resources.
-pub fn split() -> io::Result<Process> {
+pub(crate) fn split() -> io::Result<Process> {
     let (reader, writer) = io::pipe()?;
     match sys::fork()? {
         Fork::Parent(child) => Ok(Process::Parent(Waiter { pipe: reader, child })),
@@ -57,7 +57,7 @@ impl Waiter {
     ///
     /// # Errors
     /// With the text of the child's error, or with its exit status if it sent none.
-    pub fn wait(mut self) -> Result<(), String> {
+    pub(crate) fn wait(mut self) -> Result<(), String> {
         let mut error_text = Vec::new();
         let mut first = [0];
         let is_serving = self.pipe.read(&mut first).and_then(|count| match (count, first) {
@@ -94,7 +94,7 @@ impl Reporter {
     ///
     /// # Errors
     /// If the parent has ended, since the user interrupted it. The mount must end then, too.
-    pub fn report_success(self) -> io::Result<()> {
+    pub(crate) fn report_success(self) -> io::Result<()> {
         if let Self::Background(mut pipe) = self {
             std::env::set_current_dir("/")?;
             sys::drop_stdio()?;
@@ -104,7 +104,7 @@ impl Reporter {
     }
 
     /// Reports an error. Returns true if the parent will print it, and false if this process has to.
-    pub fn report_failure(&self, text: &str) -> bool {
+    pub(crate) fn report_failure(&self, text: &str) -> bool {
         match self {
             Self::Foreground => false,
             Self::Background(pipe) => {

@@ -8,12 +8,9 @@ use super::mountinfo::{Mount, Mounts, is_dead, resolve};
 use super::unmount::{self, UnmountMode};
 use super::{FS_TYPE, MountError, sys};
 
-#[doc(hidden)]
-pub use {MountpointOptions as Wishes, check_overlap as apart};
-
 /// The mount options that change these checks.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct MountpointOptions {
+pub(crate) struct MountpointOptions {
     /// Whether other users may access the mount.
     pub allow_other: bool,
     /// Whether the mountpoint may have content, or another file system mounted on it.
@@ -22,7 +19,7 @@ pub struct MountpointOptions {
 
 /// A mountpoint that passed all checks.
 #[derive(Debug)]
-pub struct Mountpoint {
+pub(crate) struct Mountpoint {
     /// The absolute path without symbolic links.
     pub path: PathBuf,
     /// The dead topicfs mount that was removed from this path, if there was one.
@@ -33,7 +30,7 @@ pub struct Mountpoint {
 ///
 /// # Errors
 /// If a check fails. The first failure is reported.
-pub fn mountpoint(path: &Path, options: MountpointOptions) -> Result<Mountpoint, MountError> {
+pub(crate) fn mountpoint(path: &Path, options: MountpointOptions) -> Result<Mountpoint, MountError> {
     let unreachable = |cause| MountError::Unreachable { path: path.to_owned(), cause };
     let path = resolve(path).map_err(|cause| match cause.kind() {
         io::ErrorKind::NotFound => MountError::Missing(path.to_owned()),
@@ -58,7 +55,7 @@ pub fn mountpoint(path: &Path, options: MountpointOptions) -> Result<Mountpoint,
 /// # Errors
 /// For the first of `sources` that overlaps. They are absolute paths of files and directories, without
 /// symbolic links.
-pub fn check_overlap(path: &Path, sources: &[PathBuf]) -> Result<(), MountError> {
+pub(crate) fn check_overlap(path: &Path, sources: &[PathBuf]) -> Result<(), MountError> {
     check_outside_mounts(sources)?;
     for source in sources {
         let source_path = source.clone();
@@ -76,7 +73,7 @@ pub fn check_overlap(path: &Path, sources: &[PathBuf]) -> Result<(), MountError>
 ///
 /// # Errors
 /// For the first of `sources` that does. They are absolute paths without symbolic links.
-pub fn check_outside_mounts(sources: &[PathBuf]) -> Result<(), MountError> {
+pub(crate) fn check_outside_mounts(sources: &[PathBuf]) -> Result<(), MountError> {
     let mounts = Mounts::read().unwrap_or_default();
     for source in sources {
         if let Some(mount) = mounts.containing(source).filter(|mount| mount.fs_type == FS_TYPE) {
@@ -118,7 +115,7 @@ fn check_not_mounted(path: &Path, options: MountpointOptions) -> Result<Option<M
 ///
 /// # Errors
 /// [`MountError::NoDevice`] or [`MountError::DeviceRefused`].
-pub fn device() -> Result<(), MountError> {
+pub(crate) fn device() -> Result<(), MountError> {
     let opened = fs::OpenOptions::new().read(true).write(true).open("/dev/fuse");
     match opened {
         Ok(_) => Ok(()),

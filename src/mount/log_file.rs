@@ -10,7 +10,7 @@ use super::sys;
 
 /// A log file that the logger keeps open until the process ends.
 #[derive(Debug)]
-pub struct LogFile {
+pub(crate) struct LogFile {
     path: PathBuf,
     descriptor: RawFd,
 }
@@ -20,7 +20,7 @@ impl LogFile {
     ///
     /// # Errors
     /// If `/proc` doesn't tell the path of the file.
-    pub fn of(file: &File) -> io::Result<Self> {
+    pub(crate) fn of(file: &File) -> io::Result<Self> {
         let descriptor = file.as_raw_fd();
         Ok(Self { path: std::fs::read_link(format!("/proc/self/fd/{descriptor}"))?, descriptor })
     }
@@ -29,7 +29,7 @@ impl LogFile {
     ///
     /// # Errors
     /// If the file can't be opened. The logger then continues with the old file.
-    pub fn reopen(&self) -> io::Result<()> {
+    pub(crate) fn reopen(&self) -> io::Result<()> {
         let file = OpenOptions::new().append(true).create(true).mode(0o600).open(&self.path)?;
         sys::replace_descriptor(self.descriptor, &file)
     }

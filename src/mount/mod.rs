@@ -11,32 +11,30 @@
 //! | [`mountinfo`] | the mounts of this system |
 //! | [`ready`] | systemd's readiness protocol |
 //! | [`sys`] | safe wrappers of libc calls |
-//! | `released` | the methods that earlier releases had |
 //!
 //! This layer knows nothing about Kafka. A source is a list of paths, and any [`fuser::Filesystem`] can be
 //! mounted.
 
-pub mod background;
-pub mod checks;
-pub mod log_file;
-pub mod mountinfo;
-pub mod ready;
-mod released;
-pub mod session;
-pub mod signals;
+pub(crate) mod background;
+pub(crate) mod checks;
+pub(crate) mod log_file;
+pub(crate) mod mountinfo;
+pub(crate) mod ready;
+pub(crate) mod session;
+pub(crate) mod signals;
 pub mod sys;
-pub mod unmount;
+pub(crate) mod unmount;
 
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The file system type of topicfs mounts in mountinfo. `findmnt -t fuse.topicfs` lists them.
-pub const FS_TYPE: &str = "fuse.topicfs";
+pub(crate) const FS_TYPE: &str = "fuse.topicfs";
 
 /// The reason why mounting failed. The message is one line that names the object, the cause and a remedy.
 #[derive(Debug, thiserror::Error)]
-pub enum MountError {
+pub(crate) enum MountError {
     /// The mountpoint doesn't exist.
     #[error("mountpoint {path} does not exist; create it with `mkdir -p {path}`", path = .0.display())]
     Missing(PathBuf),

@@ -12,7 +12,7 @@ const MOUNTINFO: &str = "/proc/self/mountinfo";
 
 /// A line of mountinfo.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mount {
+pub(crate) struct Mount {
     /// Unique while the file system is mounted. The kernel may reuse it afterwards.
     pub id: u64,
     /// The mountpoint.
@@ -27,11 +27,11 @@ pub struct Mount {
 
 /// The mounts in the namespace of this process. If several have the same mountpoint, the last one is visible.
 #[derive(Debug, Clone, Default)]
-pub struct Mounts(Vec<Mount>);
+pub(crate) struct Mounts(Vec<Mount>);
 
 impl Mounts {
     /// Reads the current mounts.
-    pub fn read() -> io::Result<Self> {
+    pub(crate) fn read() -> io::Result<Self> {
         Ok(Self::parse(&std::fs::read(MOUNTINFO)?))
     }
 
@@ -41,12 +41,12 @@ impl Mounts {
     }
 
     /// The visible mount whose mountpoint is exactly `path`.
-    pub fn at(&self, path: &Path) -> Option<&Mount> {
+    pub(crate) fn at(&self, path: &Path) -> Option<&Mount> {
         self.0.iter().rev().find(|mount| mount.point == path)
     }
 
     /// The mount that contains `path`.
-    pub fn containing(&self, path: &Path) -> Option<&Mount> {
+    pub(crate) fn containing(&self, path: &Path) -> Option<&Mount> {
         path.ancestors().find_map(|ancestor| self.at(ancestor))
     }
 }

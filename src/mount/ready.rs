@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 /// Tells systemd that the mount is ready, if `NOTIFY_SOCKET` is set.
-pub fn notify() {
+pub(crate) fn notify() {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
     if let Err(error) = send(&socket, "READY=1\nSTATUS=mounted\n") {
         tracing::warn!("NOTIFY_SOCKET {}: {error}", socket.display());

@@ -21,9 +21,6 @@ use super::unmount::{self, UnmountMode, one_line};
 use super::{FIRST_REPLY_TIMEOUT, FS_TYPE, MountError, sys};
 use crate::fuse::request_threads;
 
-#[doc(hidden)]
-pub use MountPlan as Plan;
-
 /// How long readers have to close their files before a busy mount is detached.
 const BUSY_TIMEOUT: Duration = Duration::from_millis(400);
 
@@ -32,7 +29,7 @@ const LAST_REPLIES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The source, the mountpoint and the options of a mount.
 #[derive(Debug, Clone)]
-pub struct MountPlan {
+pub(crate) struct MountPlan {
     /// The mountpoint. `checks::mountpoint` has checked it.
     pub path: PathBuf,
     /// The name of the source in mountinfo and `df`.
@@ -45,7 +42,7 @@ pub struct MountPlan {
 
 /// A mount that is being served.
 #[derive(Debug)]
-pub struct Mounted {
+pub(crate) struct Mounted {
     unmounter: Unmounter,
     /// A detached, writable view of the mount. The mount that users see can be read-only.
     writable: Option<OwnedFd>,
@@ -65,7 +62,7 @@ enum Event {
 
 /// Unmounts one mount. The identity ensures that it never unmounts a later mount at the same path.
 #[derive(Clone)]
-pub struct Unmounter {
+pub(crate) struct Unmounter {
     path: PathBuf,
     identity: Option<MountIdentity>,
     /// Ends reads of `follow` files, which would otherwise keep the mount busy for ever.
@@ -74,7 +71,7 @@ pub struct Unmounter {
 
 /// The result of unmounting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unmounted {
+pub(crate) enum Unmounted {
     /// The mount has ended.
     Gone,
     /// The mount is no longer visible. It ends when the last program closes its files.
@@ -88,7 +85,7 @@ pub enum Unmounted {
 ///
 /// # Errors
 /// If mounting fails. Nothing stays mounted then.
-pub fn mount<F: Filesystem>(
+pub(crate) fn mount<F: Filesystem>(
     filesystem: F,
     plan: &MountPlan,
     end_follows: impl Fn() + Send + Sync + 'static,
@@ -135,17 +132,17 @@ pub fn mount<F: Filesystem>(
 impl Mounted {
     /// Returns the root directory of the writable view, if there is one. Serving doesn't end while it is
     /// open.
-    pub fn take_writable(&mut self) -> Option<OwnedFd> {
+    pub(crate) fn take_writable(&mut self) -> Option<OwnedFd> {
         self.writable.take()
     }
 
     /// Notifies the kernel of changes.
-    pub fn notifier(&self) -> Notifier {
+    pub(crate) fn notifier(&self) -> Notifier {
         self.notifier.clone()
     }
 
     /// Returns an object that can unmount from another thread.
-    pub fn unmounter(&self) -> Unmounter {
+    pub(crate) fn unmounter(&self) -> Unmounter {
         self.unmounter.clone()
     }
 
@@ -153,7 +150,7 @@ impl Mounted {
     ///
     /// # Errors
     /// If serving fails. The file system is unmounted then.
-    pub fn wait(self) -> Result<(), MountError> {
+    pub(crate) fn wait(self) -> Result<(), MountError> {
         let ended = loop {
             match self.events.recv() {
                 Ok(Event::Unmounted) => {
@@ -199,7 +196,7 @@ impl Unmounter {
     ///
     /// # Errors
     /// If the kernel or fusermount3 refuses.
-    pub fn unmount(&self) -> io::Result<Unmounted> {
+    pub(crate) fn unmount(&self) -> io::Result<Unmounted> {
         (self.end_follows)();
         let begun = Instant::now();
         loop {
@@ -245,7 +242,7 @@ impl Unmounter {
     }
 
     /// The path that the file system was mounted on.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 }

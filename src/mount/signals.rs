@@ -24,7 +24,7 @@ const GRACE: Duration = Duration::from_secs(5);
 
 /// The effect of SIGHUP.
 #[derive(Debug)]
-pub enum Hangup {
+pub(crate) enum Hangup {
     /// Unmounts, like SIGTERM.
     Unmounts,
     /// Reopens the log file, if there is one.
@@ -32,7 +32,7 @@ pub enum Hangup {
 }
 
 /// Handles signals in a thread of its own.
-pub struct Signals {
+pub(crate) struct Signals {
     mounted: Arc<Mutex<Option<Unmounter>>>,
 }
 
@@ -46,7 +46,7 @@ impl Signals {
     ///
     /// # Errors
     /// If the thread can't be started, or the signals can't be blocked.
-    pub fn take(last: impl FnOnce() + Send + 'static) -> io::Result<Self> {
+    pub(crate) fn take(last: impl FnOnce() + Send + 'static) -> io::Result<Self> {
         Self::take_with(Hangup::Unmounts, last)
     }
 
@@ -54,7 +54,7 @@ impl Signals {
     ///
     /// # Errors
     /// If the thread can't be started, or the signals can't be blocked.
-    pub fn take_with(hangup: Hangup, last: impl FnOnce() + Send + 'static) -> io::Result<Self> {
+    pub(crate) fn take_with(hangup: Hangup, last: impl FnOnce() + Send + 'static) -> io::Result<Self> {
         if matches!(hangup, Hangup::Reopens(_)) {
             // A mount in the background has no terminal, so nobody else sends this signal.
             sys::stop_ignoring(libc::SIGHUP);
@@ -76,7 +76,7 @@ impl Signals {
     ///
     /// # Errors
     /// If `mount` fails.
-    pub fn hold_during<E>(&self, mount: impl FnOnce() -> Result<Mounted, E>) -> Result<Mounted, E> {
+    pub(crate) fn hold_during<E>(&self, mount: impl FnOnce() -> Result<Mounted, E>) -> Result<Mounted, E> {
         let mut slot = self.mounted.lock();
         let mounted = mount()?;
         *slot = Some(mounted.unmounter());

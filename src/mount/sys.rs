@@ -15,9 +15,6 @@ use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 pub use crate::storage::files::sys::effective_uid;
 
-#[doc(hidden)]
-pub use {request_attributes as ask, return_large_buffers as give_large_buffers_back};
-
 /// Makes glibc return buffers above 1 MiB to the system when they are freed. By default it learns to keep
 /// them, up to 32 MiB in the arena of each thread. Smaller buffers, which every request needs, are still
 /// kept.

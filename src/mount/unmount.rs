@@ -11,12 +11,9 @@ use std::time::Duration;
 use super::mountinfo::{Mount, Mounts, is_dead, resolve};
 use super::{FS_TYPE, sys};
 
-#[doc(hidden)]
-pub use UnmountMode as How;
-
 /// The reason why nothing was unmounted. The message is one line.
 #[derive(Debug, thiserror::Error)]
-pub enum UnmountError {
+pub(crate) enum UnmountError {
     /// The path can't be accessed.
     #[error("{}: {cause}", path.display())]
     Unreachable {
@@ -73,7 +70,7 @@ pub enum UnmountError {
 
 /// How to handle a mount that processes still use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UnmountMode {
+pub(crate) enum UnmountMode {
     /// Fail with an error and keep the mount.
     IfUnused,
     /// Detach it: it disappears now and ends when it is no longer used.
@@ -87,7 +84,7 @@ pub enum UnmountMode {
 ///
 /// # Errors
 /// [`UnmountError`] with the reason.
-pub fn unmount(
+pub(crate) fn unmount(
     path: &Path,
     how: UnmountMode,
     endless: impl Fn(&Path) -> bool,

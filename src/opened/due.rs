@@ -33,7 +33,7 @@ const KAFKA_COMPACTS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
 /// Whether the old records of a partition may go.
 #[derive(Debug)]
-pub struct Due {
+pub(crate) struct Due {
     /// The configs of the partition's topic.
     pub configs: TopicConfigs,
     /// The policy that a broker would follow, as far as it is known, and where it is set.
@@ -45,14 +45,14 @@ pub struct Due {
 }
 
 /// Whether the user has named a policy for this topic in particular, not only one for all topics.
-pub fn has_own_policy(options: &Options, topic: &str) -> bool {
+pub(crate) fn has_own_policy(options: &Options, topic: &str) -> bool {
     let is_own = |rule: &TopicRule| rule.pattern.text() != "*" && rule.pattern.matches(topic);
     options.topics.iter().any(|rule| is_own(rule) && rule.choices.names_policy())
 }
 
 /// The facts that decide which records of a partition may be deleted.
 #[derive(Debug, Clone, Copy)]
-pub struct Evidence<'a> {
+pub(crate) struct Evidence<'a> {
     /// Topic and number.
     pub name: &'a TopicPartition,
     /// The partition's directory.
@@ -69,7 +69,7 @@ pub struct Evidence<'a> {
 
 /// How far to trust cluster metadata that another node may have changed since it was written here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trust {
+pub(crate) enum Trust {
     /// The metadata counts only if the cluster has no other node.
     OfOneNode,
     /// The user says that the metadata is up to date.
@@ -78,7 +78,7 @@ pub enum Trust {
 
 /// Why old records stay.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReasonToKeep {
+pub(crate) enum ReasonToKeep {
     /// A config that matters can't be read.
     Unreadable(UnreadableConfig),
     /// Some of the topic's segments may be in a tiered store.
@@ -106,7 +106,7 @@ pub enum ReasonToKeep {
 
 impl Due {
     /// Decides which part of the policy in `configs` may be carried out.
-    pub fn new(configs: TopicConfigs, evidence: &Evidence<'_>) -> Self {
+    pub(crate) fn new(configs: TopicConfigs, evidence: &Evidence<'_>) -> Self {
         let mut policy = configs.policy();
         let doubt =
             if policy.delete || policy.compact { evidence.doubt(&configs, &mut policy) } else { None };
@@ -169,7 +169,7 @@ impl<'a> DuePartition<'a> {
 }
 
 /// Shown as the source of a value that no configuration sets.
-pub const KAFKAS_DEFAULT: &str = "Kafka's default";
+pub(crate) const KAFKAS_DEFAULT: &str = "Kafka's default";
 
 impl Evidence<'_> {
     /// Returns the policy that a broker would follow. If the broker has compacted a topic before, it does so again.

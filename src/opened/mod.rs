@@ -14,7 +14,7 @@
 //! | [`time_names`], `typed_times`, `escaped_names` | the grammar of times, keys and groups |
 //! | `hints`, `remarks`, `error` | advice, warnings and errors |
 
-pub mod due;
+pub(crate) mod due;
 pub(crate) mod error;
 pub(crate) mod escaped_names;
 pub(crate) mod groups;
@@ -26,7 +26,7 @@ pub(crate) mod remarks;
 pub(crate) mod sampling;
 pub(crate) mod selected;
 pub(crate) mod source;
-pub mod time_names;
+pub(crate) mod time_names;
 pub(crate) mod topic_gaps;
 pub(crate) mod transaction_labels;
 pub(crate) mod typed_times;

@@ -28,14 +28,14 @@ const END_OF_CALENDAR_MS: i64 = 253_402_300_800_000;
 
 /// The current time, to which relative names refer.
 #[derive(Debug, Clone)]
-pub struct Clock {
+pub(crate) struct Clock {
     /// The current time, in the zone of names without an offset from UTC.
     pub now: ZonedDateTime,
 }
 
 impl Clock {
     /// Reads the system clock.
-    pub fn now(zone: TimeZone) -> Self {
+    pub(crate) fn now(zone: TimeZone) -> Self {
         Self { now: jiff::Timestamp::now().to_zoned_datetime(zone) }
     }
 
@@ -44,13 +44,13 @@ impl Clock {
     }
 
     /// Returns the day that contains `time`; `None` after the year 9999.
-    pub fn date(&self, time: Timestamp) -> Option<Date> {
+    pub(crate) fn date(&self, time: Timestamp) -> Option<Date> {
         let time = jiff::Timestamp::from_millisecond(time.0).ok()?;
         Some(time.to_zoned_datetime(self.zone().clone()).date())
     }
 
     /// Returns the time of day at `time`.
-    pub fn time_of_day(&self, time: Timestamp) -> Option<Time> {
+    pub(crate) fn time_of_day(&self, time: Timestamp) -> Option<Time> {
         let time = jiff::Timestamp::from_millisecond(time.0).ok()?;
         Some(time.to_zoned_datetime(self.zone().clone()).time())
     }
@@ -69,7 +69,7 @@ pub enum Unit {
 
 /// A name in `by-time/`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ByTime {
+pub(crate) struct ByTime {
     /// The period that the name means.
     pub period: Period,
     /// What the directory lists.
@@ -82,7 +82,7 @@ pub struct ByTime {
 
 impl ByTime {
     /// Returns `None` if the name is not valid, such as an impossible date.
-    pub fn parse(name: &str, clock: &Clock, formats: &Formats) -> Option<Self> {
+    pub(crate) fn parse(name: &str, clock: &Clock, formats: &Formats) -> Option<Self> {
         let (stem, format) = match name.rsplit_once('.') {
             Some((stem, extension)) => match formats.of_extension(extension) {
                 Some(format) => (stem, Some(format)),
@@ -114,7 +114,7 @@ impl ByTime {
 }
 
 /// Parses a point in time: the start of a period, seconds or milliseconds since 1970, or `last-15m`.
-pub fn instant(text: &str, clock: &Clock) -> Option<Timestamp> {
+pub(crate) fn instant(text: &str, clock: &Clock) -> Option<Timestamp> {
     ago(text, clock).or_else(|| named(text, clock).map(|named| named.period.from))
 }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::archive::SavedTransactions;
 use crate::catalog::Tree;
 use crate::decode::places::Places;
 use crate::decode::{Style, TopicSchemas};
-use crate::log::archive::SavedTransactions;
 use crate::log::partition::Partition;
 use crate::opened::error::LookUpError;
 use crate::opened::options::topic_options::TopicOptions;
@@ -141,11 +141,6 @@ pub struct OfTopic {
 }
 
 impl OfTopic {
-    /// Combines the options that apply to `topic`.
-    pub fn new(options: &Options, topic: &str) -> Self {
-        Self::with_places(options, topic, Arc::default())
-    }
-
     fn with_places(options: &Options, topic: &str, places: Arc<Places>) -> Self {
         let (options, formats) = (options.of_topic(topic), options.formats.clone());
         let listed = options.formats_listed.iter();

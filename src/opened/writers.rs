@@ -13,14 +13,14 @@ use crate::write::append::producer::ChosenConfig;
 const MAX_PROPERTIES_BYTES: u64 = 64 * 1024;
 
 /// Returns the id of the cluster that a data directory belongs to, from its `meta.properties`.
-pub fn cluster_of(directory: &OwnedDirectory) -> Option<String> {
+pub(crate) fn cluster_of(directory: &OwnedDirectory) -> Option<String> {
     let bytes =
         files::read_small(&directory.path().join(names::META_PROPERTIES), MAX_PROPERTIES_BYTES).ok()?;
     MetaProperties::parse(&bytes).ok()?.cluster_id
 }
 
 /// Returns the configs that the user has set for a topic, and that concern a producer.
-pub fn chosen_config(configs: &TopicConfigs) -> ChosenConfig {
+pub(crate) fn chosen_config(configs: &TopicConfigs) -> ChosenConfig {
     let chosen = configs.log_config();
     ChosenConfig {
         compression: configs.is_chosen("compression.type").then_some(chosen.compression),
@@ -29,7 +29,7 @@ pub fn chosen_config(configs: &TopicConfigs) -> ChosenConfig {
 }
 
 /// Returns a warning for appending to one of several replicas; `None` if the cluster's metadata knows no other replica.
-pub fn replicas_warning(cluster: &Cluster, name: &TopicPartition) -> Option<String> {
+pub(crate) fn replicas_warning(cluster: &Cluster, name: &TopicPartition) -> Option<String> {
     let TopicPartition { topic, partition } = name;
     let count = cluster.now().replicas(topic, *partition).filter(|count| *count > 1)?;
     Some(format!(

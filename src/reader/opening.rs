@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::archive::Access;
 use crate::catalog::Catalog;
 use crate::config::{Config, directories};
 use crate::log::LogError;
-use crate::log::archive::Access;
 use crate::opened::options::{Cache, Options};
 use crate::opened::source::OpenedSource;
 

@@ -7,9 +7,9 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::archive::backup::topics::LastBatch;
 use crate::format::batch::{Batch, Codec};
 use crate::log::LogError;
-use crate::log::backup::topics::LastBatch;
 use crate::log::batches::heads::first_header;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::{Collector, Ranges};

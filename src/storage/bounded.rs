@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 use lru::LruCache;
 
 /// Creates a cache of at most `most` entries. When it is full, the entry that was used longest ago is dropped.
-pub fn lru<K: Hash + Eq, V>(most: usize) -> LruCache<K, V> {
+pub(crate) fn lru<K: Hash + Eq, V>(most: usize) -> LruCache<K, V> {
     let mut cache = LruCache::unbounded();
     cache.resize(NonZeroUsize::new(most).unwrap_or(NonZeroUsize::MIN));
     cache

@@ -12,9 +12,9 @@
 //! | `cache` | keeps fetched bytes and measurements on disk, within a limit |
 //! | [`error`] | the error of all reading and writing |
 
-pub mod bounded;
+pub(crate) mod bounded;
 pub(crate) mod cache;
-pub mod error;
+pub(crate) mod error;
 pub mod files;
-pub mod touches;
+pub(crate) mod touches;
 pub mod watch;

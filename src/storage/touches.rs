@@ -25,7 +25,7 @@ const BUFFER: usize = 4096;
 
 /// The logs that were written to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Touched {
+pub(crate) enum Touched {
     /// Exactly the logs with these base offsets.
     Logs(BTreeSet<Offset>),
     /// Possibly all logs.
@@ -34,7 +34,7 @@ pub enum Touched {
 
 /// Collects the logs in one directory that were written to since the last call of [`Self::take`].
 #[derive(Debug)]
-pub struct Touches(Mutex<WatchState>);
+pub(crate) struct Touches(Mutex<WatchState>);
 
 #[derive(Debug)]
 struct WatchState {
@@ -47,7 +47,7 @@ struct WatchState {
 impl Touches {
     /// Starts to watch a directory. The first [`Self::take`] returns [`Touched::Any`]. `None` if inotify isn't available or doesn't
     /// work on this file system.
-    pub fn of(directory: &Path) -> Option<Arc<Self>> {
+    pub(crate) fn of(directory: &Path) -> Option<Arc<Self>> {
         let queue = Queue::of_process().filter(|_| tells_of_changes(directory))?;
         let mut watched = queue.watched.lock();
         let flags = WatchFlags::MODIFY | WatchFlags::ATTRIB | WatchFlags::DELETE_SELF | WatchFlags::MOVE_SELF;
@@ -59,7 +59,7 @@ impl Touches {
     }
 
     /// Returns the logs that were written to since the last call.
-    pub fn take(&self) -> Touched {
+    pub(crate) fn take(&self) -> Touched {
         if let Some(queue) = Queue::of_process() {
             queue.take();
         }
@@ -72,13 +72,13 @@ impl Touches {
     }
 
     /// Whether inotify no longer reports changes.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.0.lock().is_over
     }
 
     /// Stops watching directories for which [`Self::take`] wasn't called for `idle`. Each write of a broker would cause an event for
     /// nothing.
-    pub fn expire(idle: Duration) {
+    pub(crate) fn expire(idle: Duration) {
         let Some(queue) = Queue::of_process() else { return };
         queue.watched.lock().retain(|number, of| {
             of.retain(|touches| touches.upgrade().is_some_and(|touches| touches.is_in_use(idle)));

@@ -13,10 +13,10 @@
 
 pub(crate) mod allowance;
 pub(crate) mod background;
-pub mod counter;
+pub(crate) mod counter;
 pub(crate) mod pace;
 pub(crate) mod progress;
-pub mod side_by_side;
-pub mod side_threads;
-pub mod signal;
+pub(crate) mod side_by_side;
+pub(crate) mod side_threads;
+pub(crate) mod signal;
 pub(crate) mod sys;

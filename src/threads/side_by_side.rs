@@ -9,7 +9,7 @@ use crate::threads::allowance::Allowance;
 
 /// The limits of a group of threads.
 #[derive(Debug, Clone, Copy)]
-pub struct Crew {
+pub(crate) struct Crew {
     /// The number of threads.
     pub threads: usize,
     /// The number of items that may be in work, or wait for the result of an earlier one.
@@ -21,12 +21,12 @@ impl Crew {
     pub(crate) const FOR_REQUESTS: Self = Self { threads: 32, waiting: 256 };
 
     /// Uses this many threads, for items with small results.
-    pub const fn of(threads: usize) -> Self {
+    pub(crate) const fn of(threads: usize) -> Self {
         Self { threads, waiting: 64 }
     }
 
     /// Uses one thread per processor. With `TOPICFS_THREADS`, a test stands in for a larger machine.
-    pub fn of_all_processors() -> Self {
+    pub(crate) fn of_all_processors() -> Self {
         // Counting the processors reads several files, and each round of a reader asks.
         static THREADS: LazyLock<usize> = LazyLock::new(|| {
             let chosen = std::env::var("TOPICFS_THREADS").ok().and_then(|text| text.parse().ok());
@@ -39,7 +39,7 @@ impl Crew {
     ///
     /// # Errors
     /// The first error of `give`. No more items are processed then.
-    pub fn each<T: Sync, R: Send, E: Send>(
+    pub(crate) fn each<T: Sync, R: Send, E: Send>(
         self,
         items: &[T],
         make: impl Fn(&T) -> R + Sync,
@@ -60,7 +60,7 @@ impl Crew {
     ///
     /// # Panics
     /// If one of the functions panics.
-    pub fn in_order<W, T, R: Send, E: Send>(
+    pub(crate) fn in_order<W, T, R: Send, E: Send>(
         self,
         new: impl Fn() -> W + Sync,
         mut take: impl FnMut(&mut W) -> Option<T> + Send,

@@ -9,7 +9,7 @@ use crate::threads::background::{Kind, Queue};
 
 /// Identifies a thread by its kind of work, and by the file system or directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum SideThread {
+pub(crate) enum SideThread {
     /// Closes files of the device with this number, and drops them from the page cache.
     Close(u64),
     /// Lists the data directory with this address in memory.
@@ -24,7 +24,7 @@ pub enum SideThread {
 
 impl SideThread {
     /// Queues `work` for this thread, and starts it if necessary.
-    pub fn run(self, work: impl FnOnce() + Send + 'static) {
+    pub(crate) fn run(self, work: impl FnOnce() + Send + 'static) {
         self.queue().run(work);
     }
 
@@ -33,7 +33,7 @@ impl SideThread {
     }
 
     /// Returns the result of `work`, or `None` if this thread makes no progress for `patience`.
-    pub fn ask<T: Send + 'static>(
+    pub(crate) fn ask<T: Send + 'static>(
         self,
         patience: Duration,
         work: impl FnOnce() -> T + Send + 'static,
@@ -42,7 +42,7 @@ impl SideThread {
     }
 
     /// Returns the results of `work` for each item. The result is shorter if this thread makes no progress for `patience`.
-    pub fn ask_each<I, T: Send + 'static>(
+    pub(crate) fn ask_each<I, T: Send + 'static>(
         self,
         patience: Duration,
         items: impl IntoIterator<Item = I, IntoIter: ExactSizeIterator> + Send + 'static,

@@ -11,7 +11,7 @@ use std::fmt::{self, Display, Write};
 /// `\n`, `\u{1b}`.
 ///
 /// ```
-/// use topicfs::units::printable::Printable;
+/// use topicfs::internals::units::printable::Printable;
 /// assert_eq!(Printable("a\u{1b}[31m\nb").to_string(), r"a\u{1b}[31m\nb");
 /// ```
 #[derive(Debug, Clone, Copy)]

@@ -12,18 +12,13 @@
 //! | [`files`] | a range of records as the bytes of a file |
 //! | [`find`] | records by offset, time and key; merged partitions; following |
 //! | [`reports`] | `info`, overviews, groups, problems and manifests |
-//! | `released` | the paths and methods that earlier releases had |
 
 pub mod caches;
 pub mod dump;
 pub mod error;
 pub mod files;
-pub mod find;
+pub(crate) mod find;
 pub mod formats;
 pub mod records;
-mod released;
-pub mod reports;
+pub(crate) mod reports;
 pub mod scope;
-
-#[doc(hidden)]
-pub use released::*;

@@ -13,7 +13,7 @@ use crate::common::recovered::{Case, Crash, check};
 use crate::common::salvaged::scratch;
 use crate::common::size::{is_chosen, scaled, scaled_minimum, some_of};
 use crate::common::story::{self, Shape, Story};
-use topicfs::format::batch::Codec;
+use topicfs::internals::format::batch::Codec;
 
 /// How many cases are checked in parallel. Opening a directory sometimes sleeps.
 const WORKERS: usize = 4;

@@ -13,13 +13,13 @@ use crate::common::recovered::{Case, Crash, check};
 use crate::common::salvaged::scratch;
 use crate::common::size::{scaled_minimum, some_of};
 use crate::common::story::{self, Shape, Story};
-use topicfs::format::batch::Codec;
-use topicfs::format::batch_builder::NewRecord;
-use topicfs::log::append::config::LogConfig;
-use topicfs::log::append::topics;
-use topicfs::units::{Offset, Timestamp, TopicPartition};
-use topicfs::view::lines::LineFormat;
-use topicfs::view::lines::writer::LineWriter;
+use topicfs::internals::format::batch::Codec;
+use topicfs::internals::format::batch_builder::NewRecord;
+use topicfs::internals::input::LineFormat;
+use topicfs::internals::input::writer::LineWriter;
+use topicfs::internals::units::{Offset, Timestamp, TopicPartition};
+use topicfs::internals::write::append::config::LogConfig;
+use topicfs::internals::write::append::topics;
 
 /// How many histories run in parallel. Opening a directory sometimes sleeps.
 const WORKERS: usize = 4;

@@ -12,11 +12,11 @@ use super::mount::AppendMount;
 use crate::common::fixtures;
 use crate::common::mounted::{self, Mounted, is_root, topicfs, wait_until};
 use crate::common::process::Run;
-use topicfs::format::batch::Codec;
-use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
-use topicfs::format::compression::encoder::Compression;
-use topicfs::log::append::topics;
-use topicfs::units::{LeaderEpoch, Offset, Timestamp};
+use topicfs::internals::format::batch::Codec;
+use topicfs::internals::format::batch_builder::{BatchBuilder, NewRecord};
+use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp};
+use topicfs::internals::write::append::topics;
 
 /// Runs `topicfs append` with these lines as input.
 fn append(data: &Path, words: &[&str], lines: &str) -> Output {

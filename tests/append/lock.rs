@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use crate::common::model::Numbers;
 use crate::common::mounted::has;
 use crate::common::process::{Process, Run};
-use topicfs::log::append::lock::{DirectoryLock, LockError};
+use topicfs::internals::write::append::lock::{DirectoryLock, LockError};
 
 /// How long the race lasts, at least.
 const RACE: Duration = Duration::from_secs(3);

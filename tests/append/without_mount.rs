@@ -8,15 +8,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::common::mounted::topicfs;
 use crate::common::shown;
 use tempfile::TempDir;
-use topicfs::format::batch::{Codec, Limits};
-use topicfs::format::batch_builder::NewRecord;
-use topicfs::format::compression::encoder::Compression;
-use topicfs::log::append::appender::Appender;
-use topicfs::log::append::config::LogConfig;
-use topicfs::log::append::owned::OwnedDirectory;
-use topicfs::log::append::topics;
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::units::{Offset, Timestamp, TopicPartition};
+use topicfs::internals::format::batch::{Codec, Limits};
+use topicfs::internals::format::batch_builder::NewRecord;
+use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::{Offset, Timestamp, TopicPartition};
+use topicfs::internals::write::append::appender::Appender;
+use topicfs::internals::write::append::config::LogConfig;
+use topicfs::internals::write::append::owned::OwnedDirectory;
+use topicfs::internals::write::append::topics;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 

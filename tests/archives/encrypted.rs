@@ -59,9 +59,9 @@ fn all_variants_give_the_bytes_of_the_broker_from_a_bucket() {
 
 #[test]
 fn the_indexes_are_those_of_the_broker() {
-    use topicfs::config::{Caller, Config};
-    use topicfs::format::names::FileType;
-    use topicfs::fs::mounted::Fs;
+    use topicfs::internals::config::{Caller, Config};
+    use topicfs::internals::format::names::FileType;
+    use topicfs::internals::fs::mounted::Fs;
     let key = format!("tiered_key={}", aiven().join("keys/private.pem").display());
     let mut compared = 0;
     for variant in ["plain", "compressed-encrypted"] {

@@ -13,12 +13,12 @@ use crate::common::mounted::{has, wait_until};
 use crate::common::{fake_server, shown};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use topicfs::client::{
+use topicfs::internals::client::{
     At, Cluster, Config, ConfigSource, ErrorKind, FetchOptions, Fetched, Isolation, Partial, Settings,
 };
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::units::{Offset, Timestamp, TopicPartition};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::units::{Offset, Timestamp, TopicPartition};
 
 /// A broker whose internal topics have few partitions and one replica.
 const PROPERTIES: &str = "offsets.topic.num.partitions=1\noffsets.topic.replication.factor=1\n\
@@ -89,7 +89,7 @@ fn fetched_batches_equal_the_brokers_files() {
     let metadata = cluster.metadata().unwrap();
     assert_eq!(metadata.cluster_id.as_deref(), Some("topicfsTopicfsTopicfsQ"));
     assert_eq!(
-        metadata.brokers.iter().map(topicfs::client::Broker::address).collect::<Vec<_>>(),
+        metadata.brokers.iter().map(topicfs::internals::client::Broker::address).collect::<Vec<_>>(),
         [boot.as_str()]
     );
     let topic = metadata.topic("orders").unwrap();

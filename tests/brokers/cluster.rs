@@ -8,9 +8,9 @@ use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::wait_until;
 use crate::common::shown;
 use serde_json::Value;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::fs::options::topic_options::CONFIGS;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::topic_options::CONFIGS;
 
 /// Lines for `server.properties`. The first one makes the broker write metadata snapshots often.
 const PROPERTIES: &str = "metadata.log.max.record.bytes.between.snapshots=3000\nlog.retention.hours=100\n\

@@ -14,9 +14,9 @@ use crate::common::retaining::RetainCase;
 use crate::common::salvaged::{all_batches, batches, files, scratch};
 use crate::common::shown::{self, ShownRecord};
 use crate::common::upkept;
-use topicfs::fs::options::Options;
-use topicfs::log::upkeep::compaction::CompactionError;
-use topicfs::log::upkeep::compaction::range::Verdict;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::write::upkeep::compaction::CompactionError;
+use topicfs::internals::write::upkeep::compaction::range::Verdict;
 
 /// The number of random logs. `TOPICFS_COMPACTIONS` changes it.
 const CASES: u64 = 60;

@@ -11,8 +11,8 @@ use super::groups::compare_group;
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::{Mounted, topicfs};
 use crate::common::shown;
-use topicfs::client::{Cluster, Settings};
-use topicfs::fs::options::Options;
+use topicfs::internals::client::{Cluster, Settings};
+use topicfs::internals::opened::options::Options;
 
 /// A broker whose internal topics have few partitions and one replica.
 const PROPERTIES: &str = "offsets.topic.num.partitions=3\noffsets.topic.replication.factor=1\n\

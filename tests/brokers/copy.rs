@@ -4,8 +4,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use std::time::Duration;
 
-use topicfs::client::{At, Cluster, Settings};
-use topicfs::units::TopicPartition;
+use topicfs::internals::client::{At, Cluster, Settings};
+use topicfs::internals::units::TopicPartition;
 
 use super::topics::{consume, succeed};
 use crate::cli::cookbook::{document, scripts};

@@ -8,7 +8,7 @@ use crate::common::fixtures;
 use crate::common::kafka::Kafka;
 use crate::common::shown;
 use serde_json::{Value, json};
-use topicfs::fs::options::Options;
+use topicfs::internals::opened::options::Options;
 
 /// Each formatter, and the topic whose records it prints.
 const FORMATTERS: [(&str, &str); 5] = [

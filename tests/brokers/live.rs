@@ -5,9 +5,9 @@ use std::os::unix::fs::FileExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{Isolation, Options};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{Isolation, Options};
 
 use crate::common::kafka::{Broker, Brokers, Kafka};
 use crate::common::mounted::{has, run, wait_until};

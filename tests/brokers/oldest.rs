@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use topicfs::fs::options::Options;
+use topicfs::internals::opened::options::Options;
 
 use super::live::{compare, send};
 use crate::common::kafka::{JVM_OPTIONS, fetched_jars, free_ports};

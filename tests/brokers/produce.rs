@@ -13,15 +13,15 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
-use topicfs::client::Settings;
-use topicfs::fs::error::FsError;
-use topicfs::log::append::now;
-use topicfs::log::append::producer::ChosenConfig;
-use topicfs::log::append::remote::RemoteCluster;
-use topicfs::log::append::sink::Sink;
-use topicfs::units::TopicPartition;
-use topicfs::view::lines::LineFormat;
-use topicfs::view::lines::writer::LineWriter;
+use topicfs::internals::client::Settings;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::input::LineFormat;
+use topicfs::internals::input::writer::LineWriter;
+use topicfs::internals::units::TopicPartition;
+use topicfs::internals::write::append::now;
+use topicfs::internals::write::append::producer::ChosenConfig;
+use topicfs::internals::write::append::remote::RemoteCluster;
+use topicfs::internals::write::append::sink::Sink;
 
 use crate::common::kafka::{Broker, Kafka, dump, reported_damage};
 use crate::common::mounted::{Mounted, has, names, topicfs, wait_until};
@@ -195,7 +195,7 @@ fn a_restart_of_the_broker_neither_loses_nor_doubles_a_record() {
 fn cluster(address: &str, timeout: Duration) -> RemoteCluster {
     let mut settings = Settings::from_address(&format!("kafka://{address}")).unwrap();
     settings.timeout = timeout;
-    RemoteCluster::new(topicfs::client::Cluster::new(settings))
+    RemoteCluster::new(topicfs::internals::client::Cluster::new(settings))
 }
 
 fn writer(cluster: &RemoteCluster, topic: &str) -> LineWriter {

@@ -10,7 +10,7 @@ use crate::common::fixtures;
 use crate::common::kafka::{Kafka, check_loads};
 use crate::common::recovering::{logs, make_unclean, recover_all};
 use crate::common::salvaged::{files, scratch};
-use topicfs::format::{checkpoint, snapshot};
+use topicfs::internals::format::{checkpoint, snapshot};
 
 const CASES: u64 = 1000;
 

@@ -17,13 +17,13 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use topicfs::format::batch::Codec;
-use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
-use topicfs::format::compression::encoder;
-use topicfs::format::record::Header;
-use topicfs::log::salvage::report::PartitionReport;
-use topicfs::log::salvage::{LeaderEpochs, Options};
-use topicfs::units::{LeaderEpoch, Offset, Timestamp};
+use topicfs::internals::format::batch::Codec;
+use topicfs::internals::format::batch_builder::{BatchBuilder, NewRecord};
+use topicfs::internals::format::compression::encoder;
+use topicfs::internals::format::record::Header;
+use topicfs::internals::inspect::salvage::report::PartitionReport;
+use topicfs::internals::inspect::salvage::{LeaderEpochs, Options};
+use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp};
 
 #[test]
 #[ignore = "needs a JVM"]

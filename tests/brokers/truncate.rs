@@ -13,11 +13,11 @@ use crate::common::recovering::{hashes, logs};
 use crate::common::salvaged::{files, scratch};
 use crate::common::story;
 use crate::common::truncating::{data_of, truncate};
-use topicfs::format::batch::Limits;
-use topicfs::format::{checkpoint, snapshot};
-use topicfs::log::append::recovery::{Plan, RecoveryInput};
-use topicfs::log::append::written_down;
-use topicfs::units::{Offset, TopicPartition};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::format::{checkpoint, snapshot};
+use topicfs::internals::units::{Offset, TopicPartition};
+use topicfs::internals::write::append::recovery::{Plan, RecoveryInput};
+use topicfs::internals::write::append::written_down;
 
 /// The number of random logs.
 const CASES: u64 = 150;

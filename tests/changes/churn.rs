@@ -8,11 +8,11 @@ use std::thread;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::walk::ReadError;
-use topicfs::log::append::lock::DirectoryLock;
-use topicfs::log::problem::Kind;
-use topicfs::log::verify;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::walk::ReadError;
+use topicfs::internals::inspect::verify;
+use topicfs::internals::log::problem::Kind;
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 use crate::common::batches::plain_batch;
 use crate::common::clock::{outlast, wait_for_new_file_times};

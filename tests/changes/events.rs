@@ -19,7 +19,7 @@ use crate::common::shown;
 use crate::common::shown::offsets;
 use crate::common::size::some_of;
 use tempfile::TempDir;
-use topicfs::fs::error::FsError;
+use topicfs::internals::fs::error::FsError;
 
 /// A data directory with one partition, and its mount.
 struct Case {
@@ -254,7 +254,7 @@ fn a_truncation_never_mixes_old_and_new() {
             (4..=8).contains(&tail.len())
         });
         // The kernel may still have the name of a segment that has disappeared.
-        crate::common::clock::outlast(topicfs::fs::attributes::caching::NAME_TTL);
+        crate::common::clock::outlast(topicfs::internals::fs::attributes::caching::NAME_TTL);
         for (held, name) in held.iter().zip(names) {
             let path = case.path(name);
             assert!(!path.exists() || held.inode() != inode(&path), "{name}");

@@ -15,12 +15,12 @@ use crate::common::mounted::{Mounted, wait_until};
 use crate::common::shown::{self, ShownRecord, offsets};
 use crate::common::size::scaled;
 use kafka_protocol::records::Compression;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::open_files::follow::FollowRead;
-use topicfs::fs::open_files::handles::Content;
-use topicfs::fs::options::OnDamage;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::log::append::lock::DirectoryLock;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::open_files::follow::FollowRead;
+use topicfs::internals::fs::open_files::handles::Content;
+use topicfs::internals::opened::options::OnDamage;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::write::append::lock::DirectoryLock;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
@@ -49,7 +49,8 @@ fn read_on(fs: &Fs, path: &str, written: &AtomicBool) -> Vec<u8> {
         let is_last = written.load(Ordering::Acquire);
         let before = read.len();
         fs.read_content(&content, before as u64, 100_000, &mut read).expect("it can be read");
-        let attributes = fs.attributes(0, &node, topicfs::view::scope::Effort::All).expect("a size");
+        let attributes =
+            fs.attributes(0, &node, topicfs::internals::view::scope::Effort::All).expect("a size");
         assert!(attributes.size >= read.len() as u64, "{path}: {} of {}", attributes.size, read.len());
         if is_last && before == read.len() {
             return read;

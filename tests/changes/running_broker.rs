@@ -14,7 +14,7 @@ use crate::common::shown;
 use crate::common::shown::offsets;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::{ReadWriteFlags, preadv2};
-use topicfs::log::append::lock::DirectoryLock;
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 /// A partition with segments of so many batches, and its mount.
 fn mounted(batches: &[usize], options: &str) -> Option<(Growing, Mounted)> {

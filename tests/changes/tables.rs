@@ -14,7 +14,7 @@ use std::path::Path;
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-use topicfs::log::append::lock::DirectoryLock;
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 use crate::common::clock::outlast;
 use crate::common::model::Numbers;

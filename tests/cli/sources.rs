@@ -8,8 +8,8 @@ use crate::common::clock::wait_for_new_file_times;
 use crate::common::script::{bash, made_by};
 use crate::common::shown::{self, ShownRecord, open_default, topics};
 use kafka_protocol::records::Compression;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
 
 fn segment(values: &[&str]) -> Vec<u8> {
     let record = |(offset, value): (usize, &&str)| {

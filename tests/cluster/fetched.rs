@@ -5,9 +5,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::records::Compression;
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
 
 use crate::common::batches::{self, Plan};
 use crate::common::clock::outlast;

@@ -10,16 +10,16 @@ use parking_lot::Mutex;
 
 use crate::common::codecs;
 use crate::common::fake_broker::{FakeBroker, Reply, metadata, versions};
-use topicfs::client::{Cluster, Settings};
-use topicfs::format::batch::Codec;
-use topicfs::format::compression::encoder::Compression;
-use topicfs::fs::error::FsError;
-use topicfs::log::append::now;
-use topicfs::log::append::producer::{ChosenConfig, PartitionProducer};
-use topicfs::log::append::sink::Sink;
-use topicfs::units::TopicPartition;
-use topicfs::view::lines::LineFormat;
-use topicfs::view::lines::writer::LineWriter;
+use topicfs::internals::client::{Cluster, Settings};
+use topicfs::internals::format::batch::Codec;
+use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::input::LineFormat;
+use topicfs::internals::input::writer::LineWriter;
+use topicfs::internals::units::TopicPartition;
+use topicfs::internals::write::append::now;
+use topicfs::internals::write::append::producer::{ChosenConfig, PartitionProducer};
+use topicfs::internals::write::append::sink::Sink;
 
 /// What the broker does with a batch.
 enum Verdict {

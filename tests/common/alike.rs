@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use topicfs::format::snapshot;
+use topicfs::internals::format::snapshot;
 
 use super::codecs;
 use super::keyed::modified;

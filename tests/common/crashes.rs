@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
-use topicfs::format::batch::Limits;
-use topicfs::log::append::recovery::{Plan, RecoveryInput};
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::units::{Offset, TopicPartition};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::{Offset, TopicPartition};
+use topicfs::internals::write::append::recovery::{Plan, RecoveryInput};
 
 use super::batches::{self, Entry};
 use super::model::{Numbers, Segment};

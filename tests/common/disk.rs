@@ -8,8 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use topicfs::log::files::ReadAt;
-use topicfs::log::files::disk::{Disk, DiskFile, SystemDisk};
+use topicfs::internals::storage::files::ReadAt;
+use topicfs::internals::storage::files::disk::{Disk, DiskFile, SystemDisk};
 
 /// An executed operation. Paths are relative to the disk's root; `file` is the number of the opening.
 #[derive(Debug, Clone)]
@@ -268,7 +268,7 @@ impl DiskFile for RecordedFile {
         self.inner.size()
     }
 
-    fn set_modified(&self, time: topicfs::units::Timestamp) -> io::Result<()> {
+    fn set_modified(&self, time: topicfs::internals::units::Timestamp) -> io::Result<()> {
         self.inner.set_modified(time)
     }
 

@@ -4,14 +4,14 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use topicfs::format::batch::Limits;
-use topicfs::log::segment::beside::SiblingFiles;
-use topicfs::units::Position;
-use topicfs::view::dump::entry::ShownParts;
-use topicfs::view::dump::index::{IndexFile, Mode};
-use topicfs::view::dump::kind::{self, Kind};
-use topicfs::view::dump::log::LogDump;
-use topicfs::view::dump::{self, push_dumping};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::log::segment::beside::SiblingFiles;
+use topicfs::internals::units::Position;
+use topicfs::internals::view::dump::entry::ShownParts;
+use topicfs::internals::view::dump::index::{IndexFile, Mode};
+use topicfs::internals::view::dump::kind::{self, Kind};
+use topicfs::internals::view::dump::log::LogDump;
+use topicfs::internals::view::dump::{self, push_dumping};
 
 /// The output of a dump.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -10,20 +10,22 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::SystemTime;
 
-use topicfs::format::batch::{Batch, Decoder, Limits, Prefix};
-use topicfs::format::checkpoint::parse_offsets;
-use topicfs::format::names::{FileState as NameState, FileType, Kind, LOG_STARTS, PartitionDir, SegmentFile};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::log::LogError;
-use topicfs::log::catalog::Catalog;
-use topicfs::log::files::ReadAt;
-use topicfs::log::source::{
+use topicfs::internals::catalog::Catalog;
+use topicfs::internals::format::batch::{Batch, Decoder, Limits, Prefix};
+use topicfs::internals::format::checkpoint::parse_offsets;
+use topicfs::internals::format::names::{
+    FileState as NameState, FileType, Kind, LOG_STARTS, PartitionDir, SegmentFile,
+};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::log::LogError;
+use topicfs::internals::log::source::{
     Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, ReadCost, SegmentId,
     SegmentInfo, Source,
 };
-use topicfs::log::watch::{Watch, Watched};
-use topicfs::units::{Offset, TopicPartition};
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::storage::files::ReadAt;
+use topicfs::internals::storage::watch::{Watch, Watched};
+use topicfs::internals::units::{Offset, TopicPartition};
 
 /// The files of some partitions, by path.
 #[derive(Debug, Default)]
@@ -159,7 +161,7 @@ impl Source for Memory {
         if self.has_loose_bounds { ReadCost::Range } else { self.read_cost }
     }
 
-    fn has_loose_bounds(&self) -> bool {
+    fn makes_segments(&self) -> bool {
         self.has_loose_bounds
     }
 

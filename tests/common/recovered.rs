@@ -3,9 +3,9 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use topicfs::format::batch_builder::NewRecord;
-use topicfs::format::names::{Kind, PartitionDir};
-use topicfs::units::Timestamp;
+use topicfs::internals::format::batch_builder::NewRecord;
+use topicfs::internals::format::names::{Kind, PartitionDir};
+use topicfs::internals::units::Timestamp;
 
 use super::disk::{RecordingDisk, Tree};
 use super::salvaged::scratch;

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
-use topicfs::format::batch::Limits;
-use topicfs::log::append::owned::OwnedDirectory;
-use topicfs::log::append::recovery::Plan;
-use topicfs::log::append::written_down;
-use topicfs::log::files::disk::SystemDisk;
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::write::append::owned::OwnedDirectory;
+use topicfs::internals::write::append::recovery::Plan;
+use topicfs::internals::write::append::written_down;
 
 /// Opens a data directory for writing, which locks it.
 pub fn own(data: &Path) -> OwnedDirectory {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use topicfs::format::batch::Limits;
-use topicfs::log::catalog::{Catalog, SourceOptions};
-use topicfs::log::salvage::report::Report;
-use topicfs::log::salvage::{Options, copy, plan};
+use topicfs::internals::catalog::{Catalog, SourceOptions};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::inspect::salvage::report::Report;
+use topicfs::internals::inspect::salvage::{Options, copy, plan};
 
 /// Salvages the partitions of `source` that match `patterns` to `out`, which must be new or empty.
 pub fn salvage(source: &Path, patterns: &[&str], out: &Path, options: Options) -> Report {

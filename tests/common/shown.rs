@@ -5,9 +5,9 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
-use topicfs::fs::mounted::Fs;
-pub use topicfs::fs::names::walk::ReadError;
-use topicfs::fs::options::Options;
+use topicfs::internals::fs::mounted::Fs;
+pub use topicfs::internals::fs::names::walk::ReadError;
+use topicfs::internals::opened::options::Options;
 
 use super::fixtures::ExpectedRecord;
 use super::model::Numbers;

@@ -134,7 +134,7 @@ impl Drop for StoppableSource {
         let _ = self.server.kill();
         let _ = self.server.wait();
         // This is only needed if the server had to be killed.
-        let _ = topicfs::mount::sys::unmount(&self.point, true);
+        let _ = topicfs::internals::mount::sys::unmount(&self.point, true);
     }
 }
 

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use topicfs::format::batch::Limits;
-use topicfs::format::names::PartitionDir;
-use topicfs::log::append::owned::{OpenError, OwnedDirectory};
-use topicfs::log::append::recovery::{Plan, RecoveryInput};
-use topicfs::log::files::disk::{Disk, SystemDisk};
-use topicfs::log::upkeep::truncation::Truncation;
-use topicfs::units::{Offset, TopicPartition};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::format::names::PartitionDir;
+use topicfs::internals::storage::files::disk::{Disk, SystemDisk};
+use topicfs::internals::units::{Offset, TopicPartition};
+use topicfs::internals::write::append::owned::{OpenError, OwnedDirectory};
+use topicfs::internals::write::append::recovery::{Plan, RecoveryInput};
+use topicfs::internals::write::upkeep::truncation::Truncation;
 
 use super::fixtures;
 

@@ -4,16 +4,18 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-use topicfs::format::batch::Limits;
-use topicfs::format::{checkpoint, snapshot};
-use topicfs::log::derived::epochs::Epochs;
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::log::upkeep::compaction::range::{Cleanable, Verdict};
-use topicfs::log::upkeep::compaction::{Callbacks, Compacted, Compaction, CompactionError, Settings};
-use topicfs::log::upkeep::policy::Policy;
-use topicfs::log::upkeep::retention::Decision;
-use topicfs::log::upkeep::survey::{Bounds, Survey};
-use topicfs::units::{Offset, Timestamp, TopicPartition};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::format::{checkpoint, snapshot};
+use topicfs::internals::log::derived::epochs::Epochs;
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::{Offset, Timestamp, TopicPartition};
+use topicfs::internals::write::upkeep::compaction::range::{Cleanable, Verdict};
+use topicfs::internals::write::upkeep::compaction::{
+    Callbacks, Compacted, Compaction, CompactionError, Settings,
+};
+use topicfs::internals::write::upkeep::policy::Policy;
+use topicfs::internals::write::upkeep::retention::Decision;
+use topicfs::internals::write::upkeep::survey::{Bounds, Survey};
 
 use super::salvaged::files;
 

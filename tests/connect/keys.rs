@@ -1,6 +1,6 @@
 //! Keys with a password, as OpenSSL writes them. Each is read, or its cipher is named.
 
-use topicfs::client::Settings;
+use topicfs::internals::client::Settings;
 
 use crate::common::mounted::has;
 use crate::common::script::Scripts;

@@ -12,8 +12,8 @@ use crate::common::shown::{self, ShownRecord, open_default, text};
 use crate::common::users::{NOBODY, topicfs_as};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
-use topicfs::fs::mounted::Fs;
-use topicfs::log::append::lock::DirectoryLock;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 /// The codecs that magic 0 and 1 support.
 const OLD_CODECS: [Compression; 3] = [Compression::Gzip, Compression::Snappy, Compression::Lz4];

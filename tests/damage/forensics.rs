@@ -9,9 +9,9 @@ use crate::common::fixtures::{self, DamageCase, Reading};
 use crate::common::mounted::{self, Mounted, topicfs};
 use crate::common::shown;
 use crate::common::shown::{open_default, read_offsets, text};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{From, OnDamage, Options};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{From, OnDamage, Options};
 
 const FIRST: &str = "00000000000000000000.log";
 const SECOND: &str = "00000000000000000025.log";

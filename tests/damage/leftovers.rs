@@ -8,10 +8,10 @@ use crate::common::model::Directory;
 use crate::common::shown::{self, info};
 use crate::formats::edge_cases::{batch, concat, lines, open, problems};
 use serde_json::Value;
-use topicfs::fs::error::FsError;
-use topicfs::fs::options::OnDamage;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::log::append::lock::DirectoryLock;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::opened::options::OnDamage;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 /// Sets the modification time to an hour ago, so that nobody seems to be writing to the segment.
 fn age(directory: &Directory, base: i64) {

@@ -11,9 +11,9 @@ use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled, some_of};
 use kafka_protocol::records::Compression;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{From, OnDamage};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{From, OnDamage};
 
 fn record(offset: i64) -> ShownRecord {
     ShownRecord {
@@ -591,7 +591,7 @@ fn a_segment_name_that_is_too_high_repeats_no_record() {
     assert_eq!(String::from_utf8_lossy(&joined), String::from_utf8_lossy(&whole));
     for range in ["3..12.txt", "3..13.jsonl", "..11.tsv"] {
         let node = fs.resolve(&format!("t/0/by-offset/{range}")).unwrap();
-        let size = fs.attributes(0, &node, topicfs::view::scope::Effort::All).unwrap().size;
+        let size = fs.attributes(0, &node, topicfs::internals::view::scope::Effort::All).unwrap().size;
         let read = shown::read(&fs, &format!("t/0/by-offset/{range}"));
         assert_eq!(size, read.len() as u64, "{range}");
     }

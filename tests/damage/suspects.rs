@@ -6,8 +6,8 @@ use crate::common::model::{Directory, Numbers};
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
-use topicfs::fs::options::From;
-use topicfs::fs::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::From;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
 
 fn record(offset: i64) -> ShownRecord {
     ShownRecord::new(offset, 1_700_000_000_000 + offset, format!("value {offset}"))
@@ -125,7 +125,7 @@ fn suspect_files_have_the_right_size_and_can_be_read_in_parts() {
     let node = fs.resolve("t/0/suspect.jsonl").unwrap();
     let whole = shown::read(&fs, "t/0/suspect.jsonl");
     assert_eq!(whole.split(|byte| *byte == b'\n').count() - 1, 270 * 3);
-    let size = fs.attributes(0, &node, topicfs::view::scope::Effort::All).unwrap().size;
+    let size = fs.attributes(0, &node, topicfs::internals::view::scope::Effort::All).unwrap().size;
     assert_eq!(size, whole.len() as u64);
     let content = fs.content(0, &node).unwrap();
     let mut numbers = Numbers::new(7);

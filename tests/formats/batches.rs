@@ -10,12 +10,16 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
-use topicfs::format::batch::{Batch, BatchError, Codec, Decoder, HEADER_V2_LEN, Header, Limits, Prefix};
-use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
-use topicfs::format::compression::encoder;
-use topicfs::format::record::{Header as RecordHeader, TimestampType};
-use topicfs::format::{checkpoint, control, index, names, partition_metadata, properties, snapshot};
-use topicfs::units::{LeaderEpoch, Offset, ProducerId, Timestamp};
+use topicfs::internals::format::batch::{
+    Batch, BatchError, Codec, Decoder, HEADER_V2_LEN, Header, Limits, Prefix,
+};
+use topicfs::internals::format::batch_builder::{BatchBuilder, NewRecord};
+use topicfs::internals::format::compression::encoder;
+use topicfs::internals::format::record::{Header as RecordHeader, TimestampType};
+use topicfs::internals::format::{
+    checkpoint, control, index, names, partition_metadata, properties, snapshot,
+};
+use topicfs::internals::units::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 const CODECS: [(Compression, Codec); 5] = [
     (Compression::None, Codec::None),
@@ -300,7 +304,7 @@ proptest! {
             }
         }
         let _ = index::OffsetIndex::new(Offset(i64::MAX), &bytes).floor(Offset(7));
-        let _ = index::TimeIndex::new(Offset(i64::MAX), &bytes).floor(Timestamp(7));
+        let _ = index::TimeIndex::new(Offset(i64::MAX), &bytes).last();
         let _ = index::TxnIndex::new(&bytes).entries().count();
         let _ = snapshot::parse(&bytes).map(|entries| entries.len());
         let _ = control::ControlType::parse(&bytes).map(control::ControlType::id);

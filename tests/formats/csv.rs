@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use topicfs::fs::options::Options;
-use topicfs::view::formats::format::Formats;
-use topicfs::view::formats::template::Template;
-use topicfs::view::scope::Effort;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::view::formats::format::Formats;
+use topicfs::internals::view::formats::template::Template;
+use topicfs::internals::view::scope::Effort;
 
 use crate::common::model::Numbers;
 use crate::common::process::lossy;

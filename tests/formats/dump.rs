@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use crate::common::dumped::{DumpOutput, dump_file};
 use crate::common::fixtures::{self, Dump, DumpKind};
 use tempfile::TempDir;
-use topicfs::format::schema::InternalTopic;
-use topicfs::view::dump::MARK;
-use topicfs::view::dump::entry::{Level, ShownParts};
+use topicfs::internals::format::schema::InternalTopic;
+use topicfs::internals::view::dump::MARK;
+use topicfs::internals::view::dump::entry::{Level, ShownParts};
 
 /// The output of `kafka-dump-log`.
 struct KafkaDump {

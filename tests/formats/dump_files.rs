@@ -15,11 +15,11 @@ use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::node::Node;
-use topicfs::fs::options::Options;
-use topicfs::view::dump::entry::{Level, ShownParts};
-use topicfs::view::scope::Effort;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::node::Node;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::view::dump::entry::{Level, ShownParts};
+use topicfs::internals::view::scope::Effort;
 
 /// Reads a file from beginning to end, and at random positions. Checks that the bytes and the size agree.
 fn read_everywhere(fs: &Fs, node: &Node, path: &str, random: &mut Numbers) -> Vec<u8> {
@@ -51,7 +51,10 @@ fn first_path(text: &[u8]) -> String {
 /// The partitions of a source: path in the tree and directory on disk.
 fn partitions(fs: &Fs) -> Vec<(String, std::path::PathBuf)> {
     let tree = fs.source.tree();
-    let of = |(topic, partitions): (&String, &Vec<std::sync::Arc<topicfs::log::partition::Partition>>)| {
+    let of = |(topic, partitions): (
+        &String,
+        &Vec<std::sync::Arc<topicfs::internals::log::partition::Partition>>,
+    )| {
         let paths = partitions
             .iter()
             .map(|partition| (format!("{topic}/{}", partition.label), partition.origin.path().to_owned()));

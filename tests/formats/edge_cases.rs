@@ -9,12 +9,12 @@ use crate::common::model::{Directory, Numbers};
 use crate::common::shown::{self, ShownRecord, info};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::view::formats::format::Formats;
-use topicfs::view::formats::template::Template;
-use topicfs::view::scope::Effort;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::view::formats::format::Formats;
+use topicfs::internals::view::formats::template::Template;
+use topicfs::internals::view::scope::Effort;
 
 fn record(offset: i64, value: &[u8]) -> ShownRecord {
     ShownRecord::new(offset, 1_700_000_000_000 + offset, value.to_vec()).with_key(format!("k{offset}"))

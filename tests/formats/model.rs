@@ -12,13 +12,13 @@ use crate::common::mounted::wait_until;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use proptest::prelude::*;
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::view::formats::format::Formats;
-use topicfs::view::formats::template::Template;
-use topicfs::view::scope::Effort;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::view::formats::format::Formats;
+use topicfs::internals::view::formats::template::Template;
+use topicfs::internals::view::scope::Effort;
 
 const FORMATS: [&str; 5] = ["txt", "jsonl", "tsv", "log", "own"];
 

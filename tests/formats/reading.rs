@@ -7,16 +7,16 @@ use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled_minimum, some_of};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use topicfs::format::batch::Codec;
-use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
-use topicfs::format::compression::encoder::Compression;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::inodes::Entry;
-use topicfs::fs::names::node::ROOT_INO;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{Isolation, Options};
-use topicfs::log::source::ReadCost;
-use topicfs::units::{LeaderEpoch, Offset, Timestamp};
+use topicfs::internals::format::batch::Codec;
+use topicfs::internals::format::batch_builder::{BatchBuilder, NewRecord};
+use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::inodes::Entry;
+use topicfs::internals::fs::names::node::ROOT_INO;
+use topicfs::internals::log::source::ReadCost;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{Isolation, Options};
+use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Where the segments of a test are.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -14,9 +14,9 @@ use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use topicfs::config::{Caller, Config};
-use topicfs::fs::mounted::Fs;
-use topicfs::view::scope::Effort;
+use topicfs::internals::config::{Caller, Config};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::view::scope::Effort;
 
 /// Templates for kcat and topicfs.
 const TEMPLATES: [&str; 21] = [

@@ -1,7 +1,7 @@
 //! The status and the message of each reader for each kind of gap, and the ranges that a gap concerns.
 
 use tempfile::TempDir;
-use topicfs::log::append::lock::DirectoryLock;
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 use super::readers::{ON_DAMAGE, READERS, Source};
 use super::run;

@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use topicfs::view::lines::LineFormat;
-use topicfs::view::lines::assembler::{LineAssembler, LineEnd};
+use topicfs::internals::input::LineFormat;
+use topicfs::internals::input::assembler::{LineAssembler, LineEnd};
 
 use crate::common::model::Numbers;
 use crate::common::mounted::Mounted;

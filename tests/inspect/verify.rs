@@ -13,11 +13,11 @@ use crate::common::model::{Directory, Numbers};
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled, scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
-use topicfs::format::batch::Limits;
-use topicfs::log::append::lock::DirectoryLock;
-use topicfs::log::catalog::{Catalog, SourceOptions};
-use topicfs::log::problem::{Kind, Problem, Severity};
-use topicfs::log::verify::{self, Counts, Plan};
+use topicfs::internals::catalog::{Catalog, SourceOptions};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::inspect::verify::{self, Counts, Plan};
+use topicfs::internals::log::problem::{Kind, Problem, Severity};
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 const OPTIONS: SourceOptions = SourceOptions {
     limits: Limits { max_batch_bytes: 128 << 20, max_decoded_bytes: 256 << 20 },

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use clap::CommandFactory as _;
-use topicfs::cli::args::TopicFs;
+use topicfs::internals::cli::args::TopicFs;
 
 use crate::common::process::Run;
 

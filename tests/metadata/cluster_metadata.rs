@@ -11,12 +11,12 @@ use crate::common::size::some_of;
 use crate::common::{fixtures, mounted, shown};
 use serde_json::Value;
 use tempfile::TempDir;
-use topicfs::config::{Caller, Config};
-use topicfs::format::batch::Limits;
-use topicfs::fs::options::topic_configs::TopicConfigs;
-use topicfs::log::catalog::SourceOptions;
-use topicfs::log::metadata::{Cluster, Layer, TopicInCluster};
-use topicfs::view::scope::Effort;
+use topicfs::internals::catalog::SourceOptions;
+use topicfs::internals::config::{Caller, Config};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::log::metadata::{Cluster, Layer, TopicInCluster};
+use topicfs::internals::opened::options::topic_configs::TopicConfigs;
+use topicfs::internals::view::scope::Effort;
 
 /// Topic id and configs of each topic.
 type Topics = BTreeMap<String, (String, BTreeMap<String, String>)>;
@@ -281,7 +281,7 @@ fn the_mounts_configuration_overrides_the_clusters() {
     assert_eq!((policy.delete, policy.compact, policy.retention_ms), (true, true, Some(10)));
     // A mount only deletes records if its own configuration has a policy.
     assert!(!plain.names_policy());
-    assert_eq!(plain.log_config().compression.codec, topicfs::format::batch::Codec::Lz4);
+    assert_eq!(plain.log_config().compression.codec, topicfs::internals::format::batch::Codec::Lz4);
 
     let for_all = resolved_configs(
         "cleanup.policy=delete",

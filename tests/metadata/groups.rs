@@ -11,9 +11,9 @@ use crate::common::mounted::{Mounted, topicfs};
 use crate::common::shown::{self, ShownRecord, open_default, text};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
-use topicfs::fs::mounted::Fs;
-use topicfs::log::coordinators::groups::Group;
-use topicfs::log::coordinators::last_records::{LastRecords, Table};
+use topicfs::internals::catalog::coordinators::groups::Group;
+use topicfs::internals::catalog::coordinators::last_records::{LastRecords, Table};
+use topicfs::internals::fs::mounted::Fs;
 
 /// The fixture with groups of all types, and its groups as Kafka's admin client listed them.
 fn fixture() -> (Fs, Vec<Value>) {

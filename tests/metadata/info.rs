@@ -13,9 +13,9 @@ use crate::common::script::Scripts;
 use crate::common::shown::{self, ShownRecord, info};
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::fs::options::topic_options::TopicOptions;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
 
 /// Cases with one data directory, of all formats, whose records are all on disk.
 fn cases() -> Vec<Case> {
@@ -362,8 +362,11 @@ fn counts_respect_a_log_start_and_a_high_watermark_within_a_segment() {
     let mark = directory.path().join("replication-offset-checkpoint");
     fs::write(mark, "0\n1\nt 0 20994\n").unwrap();
     directory.set_log_start(15);
-    let options: Options =
-        TopicOptions { up_to: topicfs::fs::options::UpTo::HighWatermark, ..TopicOptions::default() }.into();
+    let options: Options = TopicOptions {
+        up_to: topicfs::internals::opened::options::UpTo::HighWatermark,
+        ..TopicOptions::default()
+    }
+    .into();
     let fs = shown::open(directory.spec(), options);
     shown::read(&fs, "t/0/log");
     let info = info(&fs, "t/0");

@@ -12,9 +12,9 @@ use crate::common::mounted::{self, Mounted};
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{From, Options};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{From, Options};
 
 /// The lines of `topics.tsv`, by `topic/partition`.
 fn topics(fs: &Fs) -> BTreeMap<String, Vec<String>> {

@@ -12,9 +12,9 @@ use crate::common::model::Directory;
 use crate::common::mounted::{Mounted, has};
 use crate::common::shown::{self, ShownRecord};
 use crate::common::{batch_lines, mounted};
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
 
 /// Looks up the path step by step, as the kernel does.
 fn ino(fs: &Fs, path: &str) -> u64 {

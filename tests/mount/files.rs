@@ -11,9 +11,9 @@ use crate::common::fixtures::{self, Case, ExpectedRecord, Partition, Reading};
 use crate::common::mounted::{self, Mounted};
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled_minimum, some_of};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Isolation;
-use topicfs::fs::options::topic_options::TopicOptions;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Isolation;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
 
 /// The number of mounts that are in use at the same time.
 const WORKERS: usize = 4;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use topicfs::fs::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
 
 use crate::common::events::Log;
 use crate::common::mounted::{self, Mounted, topicfs};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::common::clock::outlast;
 use crate::common::fixtures::{self, ExpectedRecord};
 use crate::common::shown::{self, ShownRecord, open_default, topics};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
 
 /// The topics in the store, and the offset after the last uploaded record.
 const TOPICS: [(&str, i64); 4] = [("tier", 77), ("tier-both", 34), ("tier-cut", 62), ("tier-twice", 8)];

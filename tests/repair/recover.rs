@@ -14,7 +14,7 @@ use crate::common::recovering::{
 use crate::common::salvaged::{files, scratch};
 use crate::common::size::some_of;
 use tempfile::TempDir;
-use topicfs::log::append::written_down;
+use topicfs::internals::write::append::written_down;
 
 /// Cases in which topicfs removes batches that Kafka keeps, and the reason.
 const CUT_HERE_ONLY: [(&str, &str); 6] = [

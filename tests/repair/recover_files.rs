@@ -13,11 +13,11 @@ use crate::common::shown::ShownRecord;
 use crate::common::size::{scaled, scaled_minimum};
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
-use topicfs::format::batch::Limits;
-use topicfs::format::{checkpoint, snapshot};
-use topicfs::log::append::recovery::{CutKind, Plan, RecoveryError, RecoveryInput};
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::units::{Offset, TopicPartition};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::format::{checkpoint, snapshot};
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::{Offset, TopicPartition};
+use topicfs::internals::write::append::recovery::{CutKind, Plan, RecoveryError, RecoveryInput};
 
 const CASES: u64 = 800;
 

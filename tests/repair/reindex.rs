@@ -18,12 +18,12 @@ use crate::common::salvaged::{files, scratch};
 use crate::common::size::scaled;
 use crate::common::story;
 use crate::common::truncating::{data_of, name_of, own};
-use topicfs::format::batch::Limits;
-use topicfs::format::{checkpoint, snapshot};
-use topicfs::log::append::written_down;
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::log::upkeep::reindex::{Output, Reindexed, Sizes, in_place};
-use topicfs::units::Offset;
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::format::{checkpoint, snapshot};
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::Offset;
+use topicfs::internals::write::append::written_down;
+use topicfs::internals::write::upkeep::reindex::{Output, Reindexed, Sizes, in_place};
 
 /// The number of random logs.
 const CASES: u64 = 60;

@@ -11,13 +11,13 @@ use crate::common::process::Run;
 use crate::common::salvaged::{all_batches, base_of, files, salvage, scratch, with_interval};
 use crate::common::script::sh;
 use crate::common::{fixtures, mounted, sample, shown};
-use topicfs::format::index::{OffsetIndex, TimeIndex};
-use topicfs::format::names::{FileState, FileType, Kind, PartitionDir, SegmentFile};
-use topicfs::format::{checkpoint, snapshot};
-use topicfs::fs::options::From;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::log::salvage::report::PartitionReport;
-use topicfs::log::salvage::{LeaderEpochs, Options};
+use topicfs::internals::format::index::{OffsetIndex, TimeIndex};
+use topicfs::internals::format::names::{FileState, FileType, Kind, PartitionDir, SegmentFile};
+use topicfs::internals::format::{checkpoint, snapshot};
+use topicfs::internals::inspect::salvage::report::PartitionReport;
+use topicfs::internals::inspect::salvage::{LeaderEpochs, Options};
+use topicfs::internals::opened::options::From;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
 
 /// The topic's `index.interval.bytes`, as `tests/data/make` has set it in 4.4.0.
 fn interval_of(topic: &str) -> u64 {
@@ -530,7 +530,7 @@ fn snapshots_with_later_offsets_are_rebuilt() {
     let partition = partition.expect("a partition with snapshots");
     let names = snapshots(&partition);
     let (first, last) = (partition.join(&names[0]), partition.join(names.last().unwrap()));
-    let right = topicfs::format::snapshot::parse(&fs::read(&first).unwrap()).unwrap();
+    let right = topicfs::internals::format::snapshot::parse(&fs::read(&first).unwrap()).unwrap();
     fs::copy(&last, &first).unwrap();
     let out = tempfile::tempdir().unwrap();
     let source = partition.to_str().unwrap();
@@ -540,8 +540,8 @@ fn snapshots_with_later_offsets_are_rebuilt() {
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.contains("has offsets at or after the one in its name"), "{text}");
     let made = target.join(partition.file_name().unwrap()).join(&names[0]);
-    let made = topicfs::format::snapshot::parse(&fs::read(made).unwrap()).unwrap();
-    let by_producer = |mut entries: Vec<topicfs::format::snapshot::ProducerEntry>| {
+    let made = topicfs::internals::format::snapshot::parse(&fs::read(made).unwrap()).unwrap();
+    let by_producer = |mut entries: Vec<topicfs::internals::format::snapshot::ProducerEntry>| {
         entries.sort_by_key(|entry| entry.producer_id);
         entries
     };

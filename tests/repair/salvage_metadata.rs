@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use topicfs::log::salvage::Options;
+use topicfs::internals::inspect::salvage::Options;
 
 use crate::common::fixtures;
 use crate::common::salvaged::{all_batches, base_of, files, salvage, scratch};

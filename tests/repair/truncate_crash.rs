@@ -16,8 +16,8 @@ use crate::common::salvaged::{files, scratch};
 use crate::common::size::{scaled, scaled_minimum, some_of};
 use crate::common::story::problems;
 use crate::common::truncating::{checkpoint, data_of, name_of, own, truncate};
-use topicfs::log::append::written_down;
-use topicfs::units::Offset;
+use topicfs::internals::units::Offset;
+use topicfs::internals::write::append::written_down;
 
 /// Random logs. Each is truncated at an offset in the middle, some at one below the log.
 const CASES: u64 = 8;
@@ -70,7 +70,7 @@ impl Case {
         let data = root.path().join("data");
         let partition = data.join("t-0");
         let left: Vec<_> = logs(&partition).into_iter().collect();
-        let owned = own(&data, Arc::new(topicfs::log::files::disk::SystemDisk));
+        let owned = own(&data, Arc::new(topicfs::internals::storage::files::disk::SystemDisk));
         if !owned.is_sound() {
             for (name, path) in written_down::partitions(&data).unwrap() {
                 let plan = owned.recover(&name, &path, INTERVAL, None).unwrap().unwrap();

@@ -4,8 +4,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost_reflect::prost::Message;
 use serde_json::json;
-use topicfs::decode::AvroJson;
-use topicfs::decode::trial::Trial;
+use topicfs::internals::decode::AvroJson;
+use topicfs::internals::decode::trial::Trial;
 
 use super::fixture::{Data, hex, value, version};
 use super::generated::{Generator, Manner, Schema, delimited};

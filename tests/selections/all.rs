@@ -9,13 +9,13 @@ use crate::common::model::{self, Isolation, Model, Numbers};
 use crate::common::shown::{self, ShownRecord};
 use proptest::prelude::*;
 use tempfile::TempDir;
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::key_names;
-use topicfs::fs::options::Options;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::view::formats::format::Formats;
-use topicfs::view::scope::Effort;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::key_names;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::view::formats::format::Formats;
+use topicfs::internals::view::scope::Effort;
 
 /// Writes a data directory with these partitions of the topic `t`.
 fn directory(plans: &[LogPlan], models: &[Model]) -> TempDir {

@@ -14,14 +14,14 @@ use crate::common::reader::Reader;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled, scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::key_names;
-use topicfs::fs::names::walk::ReadError;
-use topicfs::fs::options::Options;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::view::formats::format::Formats;
-use topicfs::view::scope::Effort;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::key_names;
+use topicfs::internals::fs::names::walk::ReadError;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::view::formats::format::Formats;
+use topicfs::internals::view::scope::Effort;
 
 /// Keys that need escaping or shortening in file names, and a few simple ones.
 fn keys() -> Vec<Vec<u8>> {

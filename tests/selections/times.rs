@@ -10,11 +10,11 @@ use crate::common::shown::{self, ShownRecord};
 use jiff::tz::TimeZone;
 use kafka_protocol::records::Compression;
 use proptest::prelude::*;
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{OnDamage, Options};
-use topicfs::view::scope::Effort;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{OnDamage, Options};
+use topicfs::internals::view::scope::Effort;
 
 /// The latest time that a file name can express.
 const LAST_NAMED: i64 = 253_402_207_200_000 - 1;

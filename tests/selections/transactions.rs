@@ -10,12 +10,12 @@ use crate::common::fixtures::{self, Partition};
 use crate::common::model::Directory;
 use crate::common::shown::{self, ShownRecord, read_offsets};
 use kafka_protocol::records::Compression;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
-use topicfs::log::catalog::Catalog;
-use topicfs::log::problem::Kind as ProblemKind;
-use topicfs::log::sidecar::Sidecars;
-use topicfs::log::verify::Plan as VerifyPlan;
+use topicfs::internals::catalog::Catalog;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::inspect::verify::Plan as VerifyPlan;
+use topicfs::internals::log::problem::Kind as ProblemKind;
+use topicfs::internals::log::sidecar::Sidecars;
+use topicfs::internals::opened::options::Options;
 
 fn last_stable(fs: &Fs, partition: &str) -> i64 {
     let info: serde_json::Value =
@@ -264,7 +264,7 @@ fn transactions_of_sealed_segments_are_saved() {
 
     // To prove that the segment isn't scanned again, change the saved data. topicfs must use it.
     let sidecars = Sidecars::open(&cache.path().join("c"), 1 << 20).unwrap();
-    let file = topicfs::log::files::open(&directory.file(0, "log")).unwrap();
+    let file = topicfs::internals::storage::files::open(&directory.file(0, "log")).unwrap();
     let saved = sidecars.load(&file, "transactions").unwrap().bytes().to_vec();
     sidecars.save(&file, "transactions", &saved[..48]).unwrap();
     assert_eq!(shown().0, [12_000, 12_001, 12_004, 12_005, 12_007], "no events");

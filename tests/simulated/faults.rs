@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use topicfs::fs::options::Options;
+use topicfs::internals::opened::options::Options;
 
 use super::{open, text};
 use crate::common::clock::outlast;

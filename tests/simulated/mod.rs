@@ -23,8 +23,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use kafka_protocol::records::Compression;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
 
 use crate::common::batches::Plan;
 use crate::common::mounted::Mounted;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use kafka_protocol::messages::ApiKey;
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use topicfs::fs::mounted::Fs;
+use topicfs::internals::fs::mounted::Fs;
 
 use super::history::{History, Selection, Step};
 use super::reader::{File, Kind, Reader};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
 
 use super::history::{History, Line, Selection, Step, Times};
 use crate::common::mounted::PATIENCE;

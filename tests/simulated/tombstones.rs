@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use topicfs::fs::mounted::Fs;
+use topicfs::internals::fs::mounted::Fs;
 
 use super::retention::{PARTITIONS, SMALL_CACHE, offsets_in, table};
 use crate::common::model::Numbers;

@@ -17,15 +17,15 @@ use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{is_chosen, scaled_minimum, some_of};
 use crate::common::story;
 use crate::common::upkept::name;
-use topicfs::format::batch_builder::NewRecord;
-use topicfs::log::append::config::LogConfig;
-use topicfs::log::append::owned::OwnedDirectory;
-use topicfs::log::append::topics;
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::log::upkeep::policy::{Policy, Ratio};
-use topicfs::log::upkeep::removal::Due;
-use topicfs::log::upkeep::work::{Job, UpkeepError};
-use topicfs::units::Timestamp;
+use topicfs::internals::format::batch_builder::NewRecord;
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::Timestamp;
+use topicfs::internals::write::append::config::LogConfig;
+use topicfs::internals::write::append::owned::OwnedDirectory;
+use topicfs::internals::write::append::topics;
+use topicfs::internals::write::upkeep::policy::{Policy, Ratio};
+use topicfs::internals::write::upkeep::removal::Due;
+use topicfs::internals::write::upkeep::work::{Job, UpkeepError};
 
 const NOW: i64 = 1_700_000_000_000;
 const MAP_BYTES: usize = 1 << 16;
@@ -100,8 +100,9 @@ fn create_partition(work: &Work, root: &Path) {
     owned.close().unwrap();
 }
 
-fn open(root: &Path, disk: Arc<dyn topicfs::log::files::disk::Disk>) -> OwnedDirectory {
-    OwnedDirectory::open(&story::data(root), disk, topicfs::format::batch::Limits::default()).unwrap()
+fn open(root: &Path, disk: Arc<dyn topicfs::internals::storage::files::disk::Disk>) -> OwnedDirectory {
+    OwnedDirectory::open(&story::data(root), disk, topicfs::internals::format::batch::Limits::default())
+        .unwrap()
 }
 
 /// Runs retention and compaction once in an open directory.

@@ -12,13 +12,13 @@ use crate::common::metadata::{MetadataDirectory, broker, config, topic};
 use crate::common::mounted::topicfs;
 use crate::common::process::Run;
 use crate::common::{fixtures, users};
-use topicfs::format::batch::Limits;
-use topicfs::format::batch_builder::NewRecord;
-use topicfs::format::uuid::Uuid;
-use topicfs::log::append::config::LogConfig;
-use topicfs::log::append::owned::OwnedDirectory;
-use topicfs::log::files::disk::SystemDisk;
-use topicfs::units::{Timestamp, TopicPartition};
+use topicfs::internals::format::batch::Limits;
+use topicfs::internals::format::batch_builder::NewRecord;
+use topicfs::internals::format::uuid::Uuid;
+use topicfs::internals::storage::files::disk::SystemDisk;
+use topicfs::internals::units::{Timestamp, TopicPartition};
+use topicfs::internals::write::append::config::LogConfig;
+use topicfs::internals::write::append::owned::OwnedDirectory;
 
 /// In 2023, so the records are older than Kafka's default retention.
 const OLD: i64 = 1_700_000_000_000;

@@ -1,14 +1,14 @@
 //! Parses lines of append files. An accepted record must stay the same if it is put into a batch, rendered
 //! and parsed again. It makes no difference how the lines are split into writes.
 
-use topicfs::format::batch::{Batch, Codec, Decoder};
-use topicfs::format::batch_builder::BatchBuilder;
-use topicfs::format::compression::encoder::Compression;
-use topicfs::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
-use topicfs::view::formats::format::Format;
-use topicfs::view::formats::renderer::{Renderer, Rendering};
-use topicfs::view::lines::assembler::{LineAssembler, LineEnd};
-use topicfs::view::lines::{LineFormat, parse};
+use topicfs::internals::format::batch::{Batch, Codec, Decoder};
+use topicfs::internals::format::batch_builder::BatchBuilder;
+use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::input::assembler::{LineAssembler, LineEnd};
+use topicfs::internals::input::{LineFormat, parse};
+use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
+use topicfs::internals::view::formats::format::Format;
+use topicfs::internals::view::formats::renderer::{Renderer, Rendering};
 
 use crate::LIMITS;
 
@@ -61,7 +61,7 @@ fn check_line(format: LineFormat, line: &[u8]) {
     }
 }
 
-fn batch(record: &topicfs::format::batch_builder::NewRecord<'_>) -> Vec<u8> {
+fn batch(record: &topicfs::internals::format::batch_builder::NewRecord<'_>) -> Vec<u8> {
     let mut builder = BatchBuilder::new(Compression { codec: Codec::None, level: None });
     assert!(builder.push(record, usize::MAX));
     builder.finish(Offset(3), LeaderEpoch(0)).expect("there is no codec").to_vec()

@@ -7,8 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use tar::{Builder, EntryType, Header};
-use topicfs::fs::Fs;
-use topicfs::fs::options::Options;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::Options;
 
 use crate::tree::scratch;
 use crate::{memory, oracle};

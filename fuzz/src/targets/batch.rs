@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 
-use topicfs::format::batch::{Batch, Codec, Decoder, HEADER_V2_LEN, Header, Limits, Prefix};
-use topicfs::format::record::{Record, TimestampType};
+use topicfs::internals::format::batch::{Batch, Codec, Decoder, HEADER_V2_LEN, Header, Limits, Prefix};
+use topicfs::internals::format::record::{Record, TimestampType};
 
 use crate::memory::bounded;
 use crate::oracle::{self, Plain, number};

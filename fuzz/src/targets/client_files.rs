@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use topicfs::client::Settings;
+use topicfs::internals::client::Settings;
 
 use crate::tree::scratch;
 use crate::{MEMORY, memory};

@@ -1,6 +1,6 @@
 //! Decompresses the frames of each codec, and checks the limits and the output of encoders.
 
-use topicfs::format::batch::{BatchError, Codec, Limits};
+use topicfs::internals::format::batch::{BatchError, Codec, Limits};
 
 use super::batch::DECODER;
 use crate::memory::bounded;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use topicfs::config::{Caller, Config};
+use topicfs::internals::config::{Caller, Config};
 
 use crate::tree::scratch;
 

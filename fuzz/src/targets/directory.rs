@@ -8,10 +8,10 @@ mod tools;
 use std::cell::RefCell;
 use std::collections::HashSet;
 
-use topicfs::format::batch::{Batch, Decoder};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::{TopicChoices, TopicOptions};
-use topicfs::fs::options::{From, OnDamage, Options, UpTo};
+use topicfs::internals::format::batch::{Batch, Decoder};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::topic_options::{TopicChoices, TopicOptions};
+use topicfs::internals::opened::options::{From, OnDamage, Options, UpTo};
 
 use super::batch::owned;
 use crate::LIMITS;

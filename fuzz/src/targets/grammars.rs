@@ -7,15 +7,15 @@ use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
-use topicfs::format::names::{KraftSnapshot, PartitionDir, SegmentFile, is_valid_topic};
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::grammar::{ByOffset, OffsetExpr, RangeEnd, RecordForm};
-use topicfs::fs::names::key_names::{self, NamedKey};
-use topicfs::fs::names::node::Node;
-use topicfs::fs::open_files::handles::Content;
-use topicfs::fs::options::Options;
-use topicfs::view::formats::format::Formats;
-use topicfs::view::scope::Effort;
+use topicfs::internals::format::names::{KraftSnapshot, PartitionDir, SegmentFile, is_valid_topic};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::grammar::{ByOffset, OffsetExpr, RangeEnd, RecordForm};
+use topicfs::internals::fs::names::key_names::{self, NamedKey};
+use topicfs::internals::fs::names::node::Node;
+use topicfs::internals::fs::open_files::handles::Content;
+use topicfs::internals::opened::options::Options;
+use topicfs::internals::view::formats::format::Formats;
+use topicfs::internals::view::scope::Effort;
 
 use crate::archive::Archive;
 use crate::memory::bounded;

@@ -1,10 +1,10 @@
 //! Parses `.index`, `.timeindex` and `.txnindex`. A simple loop over the entries finds the expected usable
 //! part and look-up results.
 
-use topicfs::format::index::{
-    IndexEnd, OFFSET_ENTRY_LEN, OffsetIndex, TIME_ENTRY_LEN, TXN_ENTRY_LEN, TimeIndex, TxnIndex,
+use topicfs::internals::format::index::{
+    OFFSET_ENTRY_LEN, OffsetIndex, TIME_ENTRY_LEN, TXN_ENTRY_LEN, TimeIndex, TxnIndex,
 };
-use topicfs::units::{Offset, Timestamp};
+use topicfs::internals::units::Offset;
 
 use crate::oracle::number;
 
@@ -14,17 +14,6 @@ fn split(data: &[u8]) -> Option<(i64, i64, &[u8])> {
     // Include bases near the largest offset, where adding a relative offset could overflow.
     let base = if head[0] == 0xff { i64::MAX - i64::from(head[1]) } else { number(&head[..3]) };
     Some((base, number(&head[3..]), file))
-}
-
-/// The expected [`IndexEnd`] of an index with `used` usable entries.
-fn end(file: &[u8], entry_len: usize, used: usize) -> IndexEnd {
-    let whole = &file[..file.len() / entry_len * entry_len];
-    let rest = &whole[used * entry_len..];
-    match rest {
-        [] => IndexEnd::Clean,
-        _ if rest.iter().all(|byte| *byte == 0) => IndexEnd::Zeros,
-        _ => IndexEnd::Damaged { index: used },
-    }
 }
 
 /// Parses an offset index.
@@ -43,7 +32,8 @@ pub fn offset_index(data: &[u8]) {
         }
         used.push(*entry);
     }
-    let plain = |entry: topicfs::format::index::OffsetEntry| (entry.offset.0, entry.position.0 as i64);
+    let plain =
+        |entry: topicfs::internals::format::index::OffsetEntry| (entry.offset.0, entry.position.0 as i64);
     let resolved: Vec<_> = used.iter().map(|(offset, at)| (base.saturating_add(*offset), *at)).collect();
     assert!(index.entries().map(plain).eq(resolved.iter().copied()));
     assert_eq!(index.last().map(plain), resolved.last().copied());
@@ -51,12 +41,11 @@ pub fn offset_index(data: &[u8]) {
         let floor = resolved.iter().rev().find(|(offset, _)| *offset <= target);
         assert_eq!(index.floor(Offset(target)).map(plain), floor.copied());
     }
-    assert_eq!(index.end(), end(file, OFFSET_ENTRY_LEN, used.len()));
 }
 
 /// Parses a time index.
 pub fn time_index(data: &[u8]) {
-    let Some((base, target, file)) = split(data) else { return };
+    let Some((base, _, file)) = split(data) else { return };
     let index = TimeIndex::new(Offset(base), file);
     let stored: Vec<_> =
         file.as_chunks::<TIME_ENTRY_LEN>().0.iter().map(|e| (number(&e[..8]), number(&e[8..]))).collect();
@@ -70,16 +59,10 @@ pub fn time_index(data: &[u8]) {
         }
         used.push(*entry);
     }
-    let plain = |entry: topicfs::format::index::TimeEntry| (entry.timestamp.0, entry.offset.0);
+    let plain = |entry: topicfs::internals::format::index::TimeEntry| (entry.timestamp.0, entry.offset.0);
     let resolved: Vec<_> = used.iter().map(|(time, offset)| (*time, base.saturating_add(*offset))).collect();
     assert!(index.entries().map(plain).eq(resolved.iter().copied()));
     assert_eq!(index.last().map(plain), resolved.last().copied());
-    let seen = stored.first().map_or(0, |entry| entry.0);
-    for target in [target, seen, seen.saturating_sub(1), i64::MAX, i64::MIN] {
-        let floor = resolved.iter().rev().find(|(time, _)| *time <= target);
-        assert_eq!(index.floor(Timestamp(target)).map(plain), floor.copied());
-    }
-    assert_eq!(index.end(), end(file, TIME_ENTRY_LEN, used.len()));
 }
 
 /// Parses a transaction index.

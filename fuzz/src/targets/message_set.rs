@@ -1,6 +1,6 @@
 //! Parses entries of magic 0 and 1: single messages and compressed message sets.
 
-use topicfs::format::batch::{Batch, Codec, Decoder};
+use topicfs::internals::format::batch::{Batch, Codec, Decoder};
 
 use super::batch::{DECODER, records};
 use crate::memory::bounded;

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use prost_reflect::MessageDescriptor;
-use topicfs::decode::AvroJson;
-use topicfs::decode::trial::Trial;
+use topicfs::internals::decode::AvroJson;
+use topicfs::internals::decode::trial::Trial;
 
 use crate::{memory, protobuf_oracle};
 

@@ -1,11 +1,11 @@
 //! Parses small files (producer snapshots, checkpoints, properties, topic ids), control records, and metadata
 //! records.
 
-use topicfs::format::control::{ControlError, ControlType, EndTxnMarker};
-use topicfs::format::metadata_record::{MetadataRecord, Resource};
-use topicfs::format::properties::{MetaProperties, Properties};
-use topicfs::format::uuid::Uuid;
-use topicfs::format::{checkpoint, partition_metadata, snapshot};
+use topicfs::internals::format::control::{ControlError, ControlType, EndTxnMarker};
+use topicfs::internals::format::metadata_record::{MetadataRecord, Resource};
+use topicfs::internals::format::properties::{MetaProperties, Properties};
+use topicfs::internals::format::uuid::Uuid;
+use topicfs::internals::format::{checkpoint, partition_metadata, snapshot};
 
 use crate::oracle::{crc32c, number};
 

@@ -3,11 +3,11 @@
 
 use std::sync::{Arc, LazyLock};
 
-use topicfs::format::batch::{Batch, Decoder};
-use topicfs::units::TopicPartition;
-use topicfs::view::formats::format::Formats;
-use topicfs::view::formats::renderer::{Renderer, Rendering};
-use topicfs::view::formats::template::{MAX_LEN, MAX_PAYLOADS, Template, TemplateError};
+use topicfs::internals::format::batch::{Batch, Decoder};
+use topicfs::internals::units::TopicPartition;
+use topicfs::internals::view::formats::format::Formats;
+use topicfs::internals::view::formats::renderer::{Renderer, Rendering};
+use topicfs::internals::view::formats::template::{MAX_LEN, MAX_PAYLOADS, Template, TemplateError};
 
 use crate::LIMITS;
 use crate::oracle::{self, Plain};

@@ -11,7 +11,7 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic with transactions.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The topic with the progress of share groups.
-pub const SHARE_TOPIC: &str = "__share_group_state";
+pub(super) const SHARE_TOPIC: &str = "__share_group_state";
 
 /// Returns the number of partitions of a topic, if the cluster's metadata has it.
 pub type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<PartitionId>;

@@ -159,6 +159,7 @@ impl Table {
     }
 
     /// Returns the records of one owner; `None` if there are none.
+    #[cfg(feature = "internals")]
     pub fn owned_by(&self, name: &[u8]) -> Option<&OwnerRecords> {
         self.owners.get(name).filter(|owned| !owned.records.is_empty())
     }

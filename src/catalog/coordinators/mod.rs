@@ -36,15 +36,14 @@ pub mod transactional_ids;
 pub(crate) mod vacancies;
 mod written;
 
-pub use entries::{
-    CoordinatorEntries, LogEnds, OFFSETS_TOPIC, PartitionCount, SHARE_TOPIC, TRANSACTIONS_TOPIC,
-};
+pub use entries::{CoordinatorEntries, LogEnds, OFFSETS_TOPIC, PartitionCount, TRANSACTIONS_TOPIC};
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::archive::backup::opening::OpenRun;
 use crate::catalog::coordinators::groups::{Group, GroupType};
 use crate::catalog::coordinators::next_records::{NextRecords, Positions};
 use crate::catalog::coordinators::open_transactions::OpenTransactions;
@@ -55,7 +54,6 @@ use crate::catalog::coordinators::written::StateTopics;
 use crate::catalog::{Catalog, Tree};
 use crate::format::batch::Limits;
 use crate::log::LogError;
-use crate::log::backup::opening::OpenRun;
 use crate::log::partition::Partition;
 
 /// How long the offsets of a group in a live cluster are used for names.
@@ -102,18 +100,6 @@ impl Coordinators {
     /// Whether finding the transactions takes no more than reading `bytes`.
     pub fn are_transactions_near(&self, tree: &Tree, bytes: u64) -> bool {
         self.live.is_some() || self.written.transactions.is_near(tree, bytes)
-    }
-
-    /// Returns the names of all groups; `None` if the source has no information about groups.
-    ///
-    /// # Errors
-    /// If the state of none of the coordinators can be read.
-    pub fn group_names(
-        &self,
-        tree: &Tree,
-        count: PartitionCount<'_>,
-    ) -> Result<Option<CoordinatorEntries<Arc<[u8]>>>, LogError> {
-        self.group_names_for(tree, None, count)
     }
 
     /// Like [`Self::group_names`], for a caller that looks for `only` one.

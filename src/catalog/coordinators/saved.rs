@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::archive::backup::topics::{Commit, Topics};
 use crate::catalog::coordinators::entries::CoordinatorEntries;
 use crate::catalog::coordinators::groups::{Committed, Group, GroupType};
 use crate::catalog::coordinators::spread::Spread;
 use crate::client;
-use crate::log::backup::topics::{Commit, Topics};
 use crate::units::TopicPartition;
 
 pub(super) fn group_names(topics: &Topics) -> CoordinatorEntries<Arc<[u8]>> {

@@ -30,11 +30,6 @@ pub(crate) type FinishedOffsets = HashMap<(Uuid, i32), Vec<Range<i64>>>;
 
 pub(super) type ShareProgress = (ShareOffsets, FinishedOffsets);
 
-/// Reads the progress of the group that these records belong to.
-pub fn offsets(owned: &OwnerRecords) -> ShareOffsets {
-    progress(owned).0
-}
-
 /// Like [`offsets`], with the finished offsets of the partitions that the group has started.
 pub(super) fn progress(owned: &OwnerRecords) -> ShareProgress {
     let (mut offsets, mut finished) = (ShareOffsets::new(), FinishedOffsets::new());

@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use crate::config::Config;
 use crate::live::names_cluster;
-use crate::log::archive::is_bucket;
+use crate::storage::files::archive_paths::is_bucket;
 use crate::units::printable::Printable;
 
 /// Whether a tunnel can lead to this SOURCE or DESTINATION.

@@ -24,7 +24,7 @@ use tour::{TourLocation, say};
 ///
 /// # Errors
 /// If the sample data can't be unpacked.
-pub fn run(args: &DemoArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &DemoArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
     sys::on_closed_pipe(ClosedPipe::Fails);
     logging::start(LogDestination::Stderr, level, Level::Warn)?;
     let sample = Sample::unpack()?;

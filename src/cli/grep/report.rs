@@ -8,11 +8,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::archive::backup::opening::OpenRun;
 use crate::cli::choice::report_filter;
 use crate::cli::messages::counted;
 use crate::cli::status::{self, Reading};
 use crate::decode::{Effect, Note, Part};
-use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Deletions, Gap};
 use crate::log::partition::Partition;
 use crate::log::pattern::Pattern;

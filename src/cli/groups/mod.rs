@@ -36,7 +36,7 @@ use look::{look, new_group, print_gaps};
 ///
 /// # Errors
 /// If the source can't be read, or can't tell of its groups.
-pub fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
     let fs = open_named(&args.source, &args.options)?;
     let is_reset = args.reset.is_wanted();
     let is_table = !(args.summary || args.watch || args.json);

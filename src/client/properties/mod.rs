@@ -42,6 +42,7 @@ impl Settings {
     ///
     /// # Errors
     /// If a value or a file can't be used, or if there is no `bootstrap.servers`.
+    #[cfg(feature = "internals")]
     pub fn from_properties(text: impl AsRef<[u8]>, directory: &Path) -> Result<Self, SettingsError> {
         Self::assemble(None, text.as_ref(), &directory.join("application"), &ClientOptions::default())
     }

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::archive::backup::manifest::Document;
+use crate::archive::backup::store::Store;
 use crate::client::ApicurioId;
 use crate::decode::ids::{IdKind, SchemaId};
 use crate::decode::json::parse_uuid;
@@ -14,8 +16,6 @@ use crate::decode::places::content::numbers_of;
 use crate::decode::places::miss::Miss;
 use crate::decode::places::version::{Version, choose, split_context};
 use crate::decode::schema::Definition;
-use crate::log::backup::manifest::Document;
-use crate::log::backup::store::Store;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Export {

@@ -83,22 +83,6 @@ fn mixed_magics() {
 }
 
 #[test]
-fn message_info_has_the_fields_of_each_message() {
-    let mixed = [inner(0, 0, 0), inner(1, 1, 1001)].concat();
-    let entry = wrapper(1, 7, LOG_APPEND, &mixed);
-    let batch = Batch::parse(&entry).unwrap();
-    let mut decoder = Decoder::default();
-    let mut records = batch.records(&mut decoder, &Limits::default()).unwrap();
-    assert_eq!(records.message(), None);
-    let mut infos = Vec::new();
-    while records.next().is_some() {
-        let info = records.message().unwrap();
-        infos.push((info.magic, info.timestamp_type));
-    }
-    assert_eq!(infos, [(0, TimestampType::NoTimestamp), (1, TimestampType::LogAppendTime)]);
-}
-
-#[test]
 fn keys_and_null_values() {
     let single = Entry { magic: 1, offset: 7, attributes: 0, timestamp: 5, key: Some(b"k"), value: None };
     let bytes = single.encode();

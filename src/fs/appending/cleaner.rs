@@ -221,7 +221,7 @@ fn is_running(stopped: &Receiver<()>) -> bool {
 
 /// Counts what a mount for appending has deleted from logs.
 #[derive(Debug, Default)]
-pub struct RemovalCounts {
+pub(crate) struct RemovalCounts {
     /// Segments deleted by retention.
     pub retention_segments: Counter,
     /// Bytes in the logs of those segments.

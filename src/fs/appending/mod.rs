@@ -23,18 +23,10 @@ pub(super) mod file;
 mod operations;
 mod processes;
 mod refusals;
-pub mod topics;
+pub(crate) mod topics;
 mod torn;
 pub(crate) mod whole_topic;
 mod write_behind;
-
-#[doc(hidden)]
-pub use crate::opened::{
-    due,
-    writers::{chosen_config, replicas_warning},
-};
-#[doc(hidden)]
-pub use file::AppendFile;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
@@ -47,6 +39,7 @@ use parking_lot::Mutex;
 
 use crate::decode::Encoder;
 use crate::fs::appending::cleaner::Cleaner;
+use crate::fs::appending::file::AppendFile;
 use crate::fs::appending::file::WriteKind;
 use crate::fs::appending::refusals::{Audience, Destination, Refusals};
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
@@ -58,6 +51,7 @@ use crate::input::writer::{LineWriter, WriteError};
 use crate::log::metadata::Cluster;
 use crate::opened::options::Options;
 use crate::opened::remarks::Remarks;
+use crate::opened::writers::replicas_warning;
 use crate::view::find::newest::newest_keys;
 use crate::write::append::appender::{AppendError, Appender};
 use crate::write::append::backlog::Backlog;
@@ -76,7 +70,7 @@ const INTERRUPTED_WRITE: &str = "a signal has interrupted a write, but its bytes
 
 /// The data directories, or the live cluster, that a mount appends to.
 #[derive(Debug)]
-pub struct Writing {
+pub(crate) struct Writing {
     /// The open files that were written to, with the paths of their partitions.
     written: Mutex<Vec<(Arc<AppendFile>, PathBuf)>>,
     /// Empty if the source is a live cluster.

@@ -30,11 +30,6 @@ impl Fs {
         let _ = self.writing.set(Writing::without_threads(Some(cluster)));
     }
 
-    /// Notes that a descriptor of the handle was closed, perhaps the last one.
-    pub fn flush(&self, handle: u64) {
-        self.note_close(handle, 0);
-    }
-
     /// Whether a writer may take refused input for stored.
     pub(crate) fn has_lost_input(&self) -> bool {
         self.writing.get().is_some_and(|writing| writing.refusals.has_losses())
@@ -51,15 +46,6 @@ impl Fs {
     /// Like [`Self::stop_writing`], while programs still have files open. Their unfinished records are lost.
     pub(crate) fn stop_writing_while_open(&self) -> Result<(), AppendError> {
         self.writing.get().map_or(Ok(()), Writing::stop_while_open)
-    }
-
-    /// Writes to an append file. Returns the number of bytes taken: all, or those before a refused line. Every complete
-    /// line is in the log when this returns, or is queued with the option `write_behind`.
-    ///
-    /// # Errors
-    /// If the first line is refused.
-    pub fn write(&self, handle: u64, bytes: &[u8]) -> Result<usize, FsError> {
-        self.write_at(handle, None, bytes, &|| true)
     }
 
     /// Like [`Self::write`], for a program. `at` is its position in the file, or `None` with `O_APPEND`.

@@ -10,12 +10,10 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
 use crate::log::partition::Partition;
+use crate::opened::writers::cluster_of;
 use crate::units::TopicPartition;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::topics;
-
-#[doc(hidden)]
-pub use crate::opened::writers::cluster_of;
 
 impl Writing {
     /// Creates a topic or a partition.

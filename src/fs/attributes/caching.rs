@@ -20,9 +20,6 @@ use std::time::Duration;
 
 use crate::fs::names::node::{AllItem, Item, Node};
 
-#[doc(hidden)]
-pub use {ReadMode as Reading, Validity as Lasting};
-
 /// How long the kernel may cache a name.
 pub const NAME_TTL: Duration = Duration::from_millis(100);
 /// How long the kernel may cache attributes that can't change.

@@ -17,17 +17,11 @@ use crate::threads::side_threads::SideThread;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::reports::problems;
 
-#[doc(hidden)]
-pub use crate::fs::content::readmes::{
-    BY_KEY as BY_KEY_README, BY_OFFSET as BY_OFFSET_README, BY_TIME as BY_TIME_README, FOR_APPENDING,
-    OFFSETS as OFFSETS_README, READ_ONLY, README,
-};
-
 /// How long `.topicfs/problems` waits for a remote file system.
 const TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Returns the content of a file in `.topicfs`.
-pub fn control_file(fs: &Fs, file: ControlFile) -> Vec<u8> {
+pub(crate) fn control_file(fs: &Fs, file: ControlFile) -> Vec<u8> {
     match file {
         ControlFile::Version => format!("topicfs {}\n", env!("CARGO_PKG_VERSION")).into_bytes(),
         ControlFile::Config => fs.config_text.as_bytes().to_vec(),
@@ -143,7 +137,7 @@ fn cluster_problems(fs: &Fs) -> Vec<Problem> {
 }
 
 /// Returns the text of a partition's `problems`, with one line for each.
-pub fn partition_problems(view: &Arc<PartitionView>) -> Vec<u8> {
+pub(crate) fn partition_problems(view: &Arc<PartitionView>) -> Vec<u8> {
     let name =
         |problem: &Problem| problem.file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     problems::of_partition(view)

@@ -12,15 +12,12 @@
 
 pub(crate) mod brokers;
 pub(super) mod content_cache;
-pub mod files;
-pub mod manifest;
+pub(crate) mod files;
+pub(crate) mod manifest;
 pub(super) mod merging;
 pub(crate) mod not_text;
 pub(super) mod opening;
-pub mod overview;
-pub mod readmes;
+pub(crate) mod overview;
+pub(crate) mod readmes;
 pub(super) mod record;
 pub(super) mod texts;
-
-#[doc(hidden)]
-pub use record::RecordContent;

@@ -9,6 +9,7 @@ use crate::fs::attributes::rights::{Origin, Rights, disclosure};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
+use crate::fs::names::node::OverviewForm;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::opened::metadata::{self, CHEAP_PARTITIONS, STAT_TIMEOUT, TIMEOUT};
@@ -18,9 +19,6 @@ use crate::view::reports::configs::TopicDetails;
 use crate::view::reports::overview;
 use crate::view::reports::overview::PartitionRow;
 use crate::view::scope::{Effort, Isolation, Scope};
-
-#[doc(hidden)]
-pub use crate::fs::names::node::OverviewForm;
 
 /// A partition that gets a line.
 #[derive(Debug, Clone)]

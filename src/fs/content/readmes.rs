@@ -3,13 +3,13 @@
 //! People read them without access to the repository, so they never refer to its files.
 
 /// The first lines of `README.txt` in a mount that only reads.
-pub const READ_ONLY: &str = "\
+pub(crate) const READ_ONLY: &str = "\
 This is a Kafka data directory, shown as plain files by topicfs. Nothing here can be changed.
 
 ";
 
 /// The first lines of `README.txt` in a mount with `--rw`.
-pub const FOR_APPENDING: &str = "\
+pub(crate) const FOR_APPENDING: &str = "\
 This is a Kafka data directory, shown as plain files by topicfs and mounted with --rw: lines that you write to an `append` file
 become records. Everything else is read-only.
 
@@ -23,7 +23,7 @@ become records. Everything else is read-only.
 ";
 
 /// The rest of `README.txt` in the root.
-pub const README: &str = "\
+pub(crate) const README: &str = "\
 Try this (orders is a topic, 0 a partition):
 
   cat orders/tail-5.jsonl             the last five records with key, headers and time
@@ -111,7 +111,7 @@ pub(super) fn of_cluster(text: &str) -> String {
 ///
 /// The patterns are bare names, because ripgrep 13 resolves paths against the directory that it is given. The last
 /// pattern shows topics again whose name matches one of the others.
-pub fn ignore<'a>(searched: &str, extensions: impl Iterator<Item = &'a str>) -> String {
+pub(crate) fn ignore<'a>(searched: &str, extensions: impl Iterator<Item = &'a str>) -> String {
     let mut text = format!(
         "\
 # rg and fd read this file. With it they search only `{searched}` of each partition, so they find each record once.
@@ -157,7 +157,7 @@ The same names work in each partition, as in 0/log. ../README.txt explains all n
 ";
 
 /// `by-offset/README.txt`.
-pub const BY_OFFSET: &str = "\
+pub(crate) const BY_OFFSET: &str = "\
 Names in this directory work when you open them. They are not listed, because there would be one per record.
 
   12345                 the value of record 12345, its exact bytes
@@ -181,7 +181,7 @@ the last one when you opened them.
 ";
 
 /// `by-key/README.txt`.
-pub const BY_KEY: &str = "\
+pub(crate) const BY_KEY: &str = "\
 Names in this directory work when you open them. The first one that you open reads the whole partition to build an index, which can
 take a while. `cat .topicfs/builds` in the root shows the progress. `topicfs index --by-key SOURCE` builds all indexes beforehand.
 
@@ -204,7 +204,7 @@ To let ls show the keys, mount with -o by_key.listed=true.
 ";
 
 /// `by-time/README.txt`.
-pub const BY_TIME: &str = "\
+pub(crate) const BY_TIME: &str = "\
 ls shows the days that may have records (for a bucket, only with -o listing=full). All other names work when you open them.
 
   last-10m.txt          the last ten minutes; the units are w d h m s ms, as in 1h30m
@@ -231,7 +231,7 @@ grow: they end with the record that was the last one when you opened them.
 ";
 
 /// `offsets/README.txt`.
-pub const OFFSETS: &str = "\
+pub(crate) const OFFSETS: &str = "\
 Each file holds one offset, as a broker would report it to a consumer.
 
   earliest              the log start offset

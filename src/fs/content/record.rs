@@ -22,7 +22,7 @@ use crate::view::records::partition_view::PartitionView;
 
 /// The content and the attributes of a single record's file.
 #[derive(Debug)]
-pub struct RecordContent {
+pub(crate) struct RecordContent {
     pub(crate) bytes: Arc<Vec<u8>>,
     pub(crate) mtime: SystemTime,
     pub(crate) xattrs: Xattrs,

@@ -26,12 +26,10 @@ use crate::fs::error::FsError;
 use crate::fs::names::grammar::find_name;
 use crate::fs::names::key_names;
 use crate::fs::names::node::Node;
+use crate::fs::names::node::{CoordinatorNode, GroupFile};
 use crate::opened::groups;
 
-#[doc(hidden)]
-pub use crate::fs::names::node::{CoordinatorNode, GroupFile};
-
-pub use answers::GroupsNow;
+pub(crate) use answers::GroupsNow;
 
 /// The files in the root and in `.topicfs` by name.
 pub(super) const IN_ROOT: [(&str, CoordinatorNode); 3] = [

@@ -15,13 +15,14 @@
 
 pub(super) mod exposition;
 mod process;
-pub mod requests;
-pub mod topics;
+pub(crate) mod requests;
+pub(crate) mod topics;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use crate::fs::appending::cleaner::RemovalCounts;
 use crate::fs::mounted::Fs;
 use crate::log::problem::Kind;
 use crate::net::s3::BucketTraffic;
@@ -31,9 +32,6 @@ use exposition::{Exposition, Family};
 use process::Status;
 use requests::Requests;
 use topics::TopicCounts;
-
-#[doc(hidden)]
-pub use crate::fs::appending::cleaner::{RemovalCounts, RemovalCounts as Removed};
 
 /// Returns the content of the file as of now.
 pub(super) fn text(fs: &Fs) -> Vec<u8> {

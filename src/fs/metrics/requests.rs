@@ -9,16 +9,16 @@ macro_rules! kinds {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $word:literal,)+ }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum $name {
+        pub(crate) enum $name {
             $($(#[$variant_doc])* #[doc = concat!("`", $word, "`.")] $variant,)+
         }
 
         impl $name {
             /// All variants, in order.
-            pub const ALL: &'static [Self] = &[$(Self::$variant),+];
+            pub(crate) const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             /// The name in the metrics.
-            pub const fn name(self) -> &'static str {
+            pub(crate) const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $word,)+
                 }
@@ -112,7 +112,7 @@ const ERRORS: [(i32, &str); 24] = [
 
 /// The counters of all requests.
 #[derive(Debug)]
-pub struct Requests {
+pub(crate) struct Requests {
     begun: [Counter; Operation::ALL.len()],
     errors: [[Counter; ERRORS.len()]; Operation::ALL.len()],
     waits: [Waits; WaitsFor::ALL.len()],
@@ -129,7 +129,7 @@ struct Waits {
 
 /// Measures how long a request waits, until this is dropped.
 #[derive(Debug)]
-pub struct Wait {
+pub(crate) struct Wait {
     waits: &'static Waits,
     since: Instant,
 }
@@ -157,19 +157,19 @@ impl Requests {
     }
 
     /// Returns the counters of this process, which serves one mount.
-    pub const fn of_process() -> &'static Self {
+    pub(crate) const fn of_process() -> &'static Self {
         &OF_PROCESS
     }
 
     /// Counts a request.
-    pub fn count_request(&self, operation: Operation) {
+    pub(crate) fn count_request(&self, operation: Operation) {
         if let Some(begun) = self.begun.get(operation as usize) {
             begun.add(1);
         }
     }
 
     /// Counts a request that got an error.
-    pub fn count_error(&self, operation: Operation, errno: i32) {
+    pub(crate) fn count_error(&self, operation: Operation, errno: i32) {
         let error = ERRORS.iter().position(|(known, _)| *known == errno).unwrap_or(ERRORS.len() - 1);
         if let Some(errors) = self.errors.get(operation as usize)
             && let Some(count) = errors.get(error)
@@ -179,21 +179,21 @@ impl Requests {
     }
 
     /// Counts an error of the operation with this name.
-    pub fn count_error_by_name(&self, operation: &str, errno: i32) {
+    pub(crate) fn count_error_by_name(&self, operation: &str, errno: i32) {
         if let Some(operation) = Operation::ALL.iter().find(|known| known.name() == operation) {
             self.count_error(*operation, errno);
         }
     }
 
     /// Counts a request that begins to wait.
-    pub fn waits(&'static self, waits_for: WaitsFor) -> Wait {
+    pub(crate) fn waits(&'static self, waits_for: WaitsFor) -> Wait {
         let waits = &self.waits[waits_for as usize];
         waits.begun.add(1);
         Wait { waits, since: Instant::now() }
     }
 
     /// Counts a caught panic.
-    pub fn count_panic(&self) {
+    pub(crate) fn count_panic(&self) {
         self.panics.add(1);
     }
 

@@ -28,7 +28,7 @@ pub struct TopicCounts {
 
 /// The counters of all topics.
 #[derive(Debug, Default)]
-pub struct Topics {
+pub(crate) struct Topics {
     by_name: Mutex<BTreeMap<Arc<str>, Arc<TopicCounts>>>,
     other: Arc<TopicCounts>,
     none: Arc<TopicCounts>,
@@ -37,7 +37,7 @@ pub struct Topics {
 impl Topics {
     /// Returns the counters of a topic, or of files without a topic. Called when a file is opened, so that
     /// reads need no lock.
-    pub fn of(&self, topic: Option<&Arc<str>>) -> Arc<TopicCounts> {
+    pub(crate) fn of(&self, topic: Option<&Arc<str>>) -> Arc<TopicCounts> {
         let Some(topic) = topic else { return self.none.clone() };
         let mut by_name = self.by_name.lock();
         if by_name.len() >= MOST && !by_name.contains_key(topic) {

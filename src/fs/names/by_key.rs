@@ -22,9 +22,6 @@ use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 
-#[doc(hidden)]
-pub use crate::fs::names::key_listing::KeyListing;
-
 /// A message has no more of a key than this many bytes.
 const MAX_QUOTED_BYTES: usize = 200;
 

@@ -65,14 +65,6 @@ use crate::fs::names::reservations::Reservations;
 use crate::fs::names::tails::Tails;
 use crate::opened::views::PartitionName;
 
-#[doc(hidden)]
-pub use crate::opened::time_names;
-#[doc(hidden)]
-pub use grammar::{
-    ByOffset, OffsetExpr as Place, RangeEnd, RecordForm, format_of, listed_name, padded, push_escaped,
-    push_hex,
-};
-
 /// The names that the kernel knows.
 #[derive(Debug, Default)]
 pub struct Names {

@@ -19,8 +19,6 @@ use crate::view::formats::format::Format;
 use crate::view::scope::Isolation;
 
 pub use crate::fs::names::control_file::ControlFile;
-#[doc(hidden)]
-pub use {FollowStart as Since, PeriodFile as Timed};
 
 /// Where a tail begins if that is found when it is opened: a look-up must not read records over the network.
 pub(crate) const AT_OPENING: Offset = Offset(i64::MAX);

@@ -36,9 +36,6 @@ use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::coordinators::lag::GroupPartition;
 use crate::view::scope::Effort;
 
-#[doc(hidden)]
-pub use ExistingPath as Found;
-
 /// A path that exists, and its node.
 #[derive(Debug, Clone)]
 pub struct ExistingPath {

@@ -23,9 +23,6 @@ use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
 
-#[doc(hidden)]
-pub use {FollowRead as Come, SourceChanges as Seen};
-
 /// Reads of at least this length leave the last byte free. If a read were filled completely, the kernel could ask for
 /// more on behalf of the same program, and hold back the records until more arrive.
 const NEVER_FILLED: usize = 64 * 1024;

@@ -15,6 +15,7 @@ use crate::fs::content::manifest::ManifestText;
 use crate::fs::content::merging;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::metrics::topics::TopicCounts;
+use crate::fs::names::inodes::Entry;
 use crate::fs::names::key_listing::KeyListing;
 use crate::fs::names::node::Node;
 use crate::fs::open_files::follow::{FollowFile, SourceChanges};
@@ -31,9 +32,6 @@ use crate::view::find::key_history::KeyHistory;
 use crate::view::find::merged::Merged;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::Effort;
-
-#[doc(hidden)]
-pub use crate::fs::names::inodes::Entry;
 
 /// Segments whose files stay open.
 pub type PinnedSegments = Vec<(Arc<Segment>, LogFile)>;

@@ -7,12 +7,9 @@ use crate::format::checkpoint::EpochEntry;
 use crate::log::derived::epochs::Epochs;
 use crate::units::{LeaderEpoch, Offset};
 
-#[doc(hidden)]
-pub use {EpochQuery as Asked, PredictedTruncation as OnPaper};
-
 /// The offsets and leader epochs of a broker's replica.
 #[derive(Debug, Clone, Copy)]
-pub struct Replica<'a> {
+pub(crate) struct Replica<'a> {
     /// The log start offset.
     pub start: Offset,
     /// The log end offset.
@@ -25,7 +22,7 @@ pub struct Replica<'a> {
 
 /// The truncation that a follower would make.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PredictedTruncation {
+pub(crate) struct PredictedTruncation {
     /// The log end offset after the truncation.
     pub to: Offset,
     /// The follower's questions, in order.
@@ -36,7 +33,7 @@ pub struct PredictedTruncation {
 
 /// A question of the follower, and the leader's answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EpochQuery {
+pub(crate) struct EpochQuery {
     /// The epoch whose end the follower asks for.
     pub epoch: LeaderEpoch,
     /// The leader's largest epoch that is not above it.
@@ -48,7 +45,7 @@ pub struct EpochQuery {
 }
 
 /// Computes what `follower` truncates before it fetches from `leader`.
-pub fn truncation(follower: &Replica<'_>, leader: &Replica<'_>) -> PredictedTruncation {
+pub(crate) fn truncation(follower: &Replica<'_>, leader: &Replica<'_>) -> PredictedTruncation {
     let mut leaders = leader.epochs.clone();
     let latest = follower.epochs.latest().max(leaders.latest()).map_or(0, |latest| latest.0);
     let (epoch, start_offset) = (LeaderEpoch(latest.saturating_add(1)), leader.end);

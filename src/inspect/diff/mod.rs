@@ -5,7 +5,7 @@
 //! before the point of divergence are counted separately. Brokers may run meanwhile.
 
 mod cursor;
-pub mod exchange;
+pub(crate) mod exchange;
 
 use crate::format::names;
 use crate::log::LogError;
@@ -18,12 +18,9 @@ use crate::units::{LeaderEpoch, Offset};
 use cursor::{Content, Cursor};
 use exchange::{PredictedTruncation, Replica};
 
-#[doc(hidden)]
-pub use Divergence as Parting;
-
 /// The result of comparing two copies.
 #[derive(Debug)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     /// The first copy, then the second.
     pub copies: [Copy; 2],
     /// Records that both copies have.
@@ -38,7 +35,7 @@ pub struct Comparison {
 
 /// Where two copies diverge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Divergence {
+pub(crate) struct Divergence {
     /// The first offset whose records differ, or where one of them ends.
     pub offset: Offset,
     /// The leader epochs of both records there; `None` for a copy that ends there.
@@ -47,7 +44,7 @@ pub struct Divergence {
 
 /// One of two copies.
 #[derive(Debug)]
-pub struct Copy {
+pub(crate) struct Copy {
     /// The log start offset.
     pub start: Offset,
     /// The log end offset.
@@ -68,7 +65,7 @@ pub struct Copy {
 
 /// Numbers of records, and their offsets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Count {
+pub(crate) struct Count {
     /// Records without control records.
     pub records: u64,
     /// Control records.
@@ -79,7 +76,7 @@ pub struct Count {
 
 impl Count {
     /// Whether no records were counted.
-    pub const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         self.records == 0 && self.control_records == 0
     }
 
@@ -102,7 +99,7 @@ impl Comparison {
     ///
     /// # Errors
     /// If a copy can't be read.
-    pub fn new(a: &Partition, b: &Partition) -> Result<Self, LogError> {
+    pub(crate) fn new(a: &Partition, b: &Partition) -> Result<Self, LogError> {
         a.compare_uploads(ALL_OFFSETS)?;
         b.compare_uploads(ALL_OFFSETS)?;
         let mut cursors = [Cursor::new(a)?, Cursor::new(b)?];
@@ -133,7 +130,7 @@ impl Comparison {
     }
 
     /// Whether both copies have the same records.
-    pub fn are_equal(&self) -> bool {
+    pub(crate) fn are_equal(&self) -> bool {
         let is_equal = |copy: &Copy| {
             copy.only.is_empty() && copy.lacking_in_other.is_empty() && copy.in_front_of_other.is_empty()
         };
@@ -142,7 +139,7 @@ impl Comparison {
 
     /// The point of divergence, if a follower that truncates as in `predicted` would keep records that differ from its leader's. That happens
     /// if both copies were written in the same leader epoch.
-    pub fn hidden_from(&self, predicted: &PredictedTruncation) -> Option<Offset> {
+    pub(crate) fn hidden_from(&self, predicted: &PredictedTruncation) -> Option<Offset> {
         let divergence = self.divergence.filter(|divergence| !divergence.epochs.contains(&None))?;
         (self.are_replicas == Some(true) && predicted.to > divergence.offset).then_some(divergence.offset)
     }

@@ -554,7 +554,7 @@ mod tests {
         let partition = partition_at(directory.path(), name, std::num::NonZeroUsize::MIN, limits);
         let out = directory.path().join("out");
         std::fs::create_dir(&out).unwrap();
-        let job = Job { partition: Arc::new(partition), data_directory: 0, directory: out.clone() };
+        let job = Job { partition: Arc::new(partition), directory: out.clone() };
         let mut copier = Copier::new(&job, Options::default(), Some(out.clone()));
         let bytes: Vec<u8> = (0..200).flat_map(|number| batch(number * 2)).collect();
         let len = bytes.len() as u64;

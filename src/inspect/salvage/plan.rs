@@ -52,8 +52,6 @@ pub struct DataDirectory {
 pub struct Job {
     /// The source partition.
     pub partition: Arc<Partition>,
-    /// The index of its data directory in [`Plan::directories`].
-    pub data_directory: usize,
     /// The new directory of the partition.
     pub directory: PathBuf,
 }
@@ -141,7 +139,7 @@ pub fn plan(source: &Catalog, patterns: &[String], out: &Path) -> Result<Plan, P
             let root = around.max_by_key(|(_, root)| root.components().count()).map_or(0, |(root, _)| root);
             let directory = plan.directories[root].path.join(partition.name.to_string());
             plan.left_out.extend(tree.replica_gaps(partition).iter().map(other_copy));
-            plan.jobs.push(Job { partition: Arc::clone(partition), data_directory: root, directory });
+            plan.jobs.push(Job { partition: Arc::clone(partition), directory });
         } else if is_leftover(partition) {
             plan.left_out.push(leftover(partition));
         }

@@ -5,9 +5,6 @@ use std::path::PathBuf;
 use crate::inspect::salvage::segments::NewBatch;
 use crate::units::{Offset, ProducerId, TopicPartition};
 
-#[doc(hidden)]
-pub use {CopiedCounts as Kept, LostPart as Left, OmittedFile as LeftOut};
-
 /// The result of a salvage.
 #[derive(Debug, Default)]
 pub struct Report {

@@ -52,7 +52,7 @@ pub mod txn_index;
 pub use file::single_file;
 pub use file_kind::is_single_file;
 pub use plan::Plan;
-pub use report::{Counts, Progress, Report};
+pub use report::{Counts, Report};
 
 /// Problems of a partition directory that show without reading its logs. Notes are left out, because a running broker always has some
 /// leftovers.

@@ -8,6 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
+use crate::archive::backup::check::{self, Wanted};
+use crate::archive::backup::names::RunNumber;
+use crate::archive::backup::opening::OpenRun;
 use crate::catalog::Catalog;
 use crate::client::Cluster;
 use crate::format::names::PartitionDir;
@@ -18,9 +21,6 @@ use crate::inspect::verify::report::{Progress, Report};
 use crate::inspect::verify::segment::{self, SegmentReport};
 use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
-use crate::log::backup::check::{self, Wanted};
-use crate::log::backup::names::RunNumber;
-use crate::log::backup::opening::OpenRun;
 use crate::log::partition::Places;
 use crate::log::problem::{Kind, Problem};
 use crate::storage::files;

@@ -8,7 +8,7 @@ use crate::log::problem::{Kind, Problem, Severity};
 const MAX_KEPT: usize = 10_000;
 
 /// Called with the number of bytes that were just read, by any thread.
-pub type Progress<'a> = &'a (dyn Fn(u64) + Sync);
+pub(super) type Progress<'a> = &'a (dyn Fn(u64) + Sync);
 
 /// How much was checked, and how many problems were found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -7,12 +7,12 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::archive::{Access, Archives};
 use crate::catalog::{Catalog, SourceOptions, Tree, parts_in};
 use crate::client::Settings;
 use crate::inspect::verify::file_kind::is_single_file;
 use crate::inspect::verify::start::Config;
 use crate::log::LogError;
-use crate::log::archive::{Access, Archives};
 use crate::log::partition::Partition;
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::Origin;

@@ -9,9 +9,6 @@ use std::collections::HashMap;
 use crate::format::index::AbortedTxn;
 use crate::units::{Offset, ProducerId};
 
-#[doc(hidden)]
-pub use CarriedTxns as Carried;
-
 /// The state of a producer while a segment is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Producer {

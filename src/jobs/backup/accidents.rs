@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::deletions::{Deletion, Judgement, has_shorter_retention};
 use super::draft::DraftRun;
-use super::shrinking::ShrunkLog;
+use super::shrunk_logs::ShrunkLog;
+use crate::archive::backup::clock::RunTimes;
+use crate::archive::backup::inventory::{Inventory, Starts};
+use crate::archive::backup::kept::Kept;
+use crate::archive::backup::manifest::Run;
+use crate::archive::backup::store::or_unreadable;
+use crate::archive::backup::topics::{FormerTopic, LossKind, SourceLoss, Stamp, Topic, Topics};
 use crate::log::LogError;
-use crate::log::backup::clock::RunTimes;
-use crate::log::backup::inventory::{Inventory, Starts};
-use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::Run;
-use crate::log::backup::store::or_unreadable;
-use crate::log::backup::topics::{FormerTopic, LossKind, SourceLoss, Stamp, Topic, Topics};
 use crate::threads::side_by_side::Crew;
 
 /// An application may delete records before each run. So only the last deletions of a topic are listed.

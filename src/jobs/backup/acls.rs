@@ -1,10 +1,10 @@
 //! Saves the ACLs of a live cluster. Few users may read them, so a run without them is still complete.
 
 use super::draft::DraftRun;
+use crate::archive::backup::manifest::Document;
+use crate::archive::backup::store::or_unreadable;
 use crate::client::{Acl, Cluster, ErrorKind};
 use crate::log::LogError;
-use crate::log::backup::manifest::Document;
-use crate::log::backup::store::or_unreadable;
 
 impl DraftRun<'_> {
     /// Returns the document with the ACLs. If they can't be read, it is that of an earlier run.

@@ -1,13 +1,13 @@
 //! Collects the batches of a turn as they are: also markers, aborted and empty ones.
 
 use super::facts::{self, Keys};
+use crate::archive::backup::facts::RecordFacts;
+use crate::archive::backup::names::SegmentName;
+use crate::archive::backup::topics::LastBatch;
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::occupancy::Occupancy;
 use crate::format::recut;
 use crate::log::LogError;
-use crate::log::backup::facts::RecordFacts;
-use crate::log::backup::names::SegmentName;
-use crate::log::backup::topics::LastBatch;
 use crate::log::transactions::events::TxnEvent;
 use crate::reader::work::{InBatch, Order, Work};
 use crate::units::Offset;

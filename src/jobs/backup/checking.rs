@@ -7,14 +7,14 @@ use std::ops::Range;
 
 use super::draft::Request;
 use super::removal;
+use crate::archive::backup::clock::RunTimes;
+use crate::archive::backup::manifest::{Check, Run, UnfinishedCheck};
+use crate::archive::backup::names::{self, RunNumber};
+use crate::archive::backup::runs::Runs;
+use crate::archive::backup::store::or_damage;
+use crate::archive::backup::survey::Survey;
 use crate::jobs::observer::{Observer, counted};
 use crate::log::LogError;
-use crate::log::backup::clock::RunTimes;
-use crate::log::backup::manifest::{Check, Run, UnfinishedCheck};
-use crate::log::backup::names::{self, RunNumber};
-use crate::log::backup::runs::Runs;
-use crate::log::backup::store::or_damage;
-use crate::log::backup::survey::Survey;
 use crate::threads::progress::{Step, Total};
 
 /// Each run checks a backup up to these sizes, which takes well under a second.

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, ensure};
 
 use super::draft::DraftRun;
+use crate::archive::backup::manifest::Verdict;
 use crate::client::Cluster;
 use crate::jobs::selection::some_of;
-use crate::log::backup::manifest::Verdict;
 
 impl DraftRun<'_> {
     pub(super) fn qualify_verdict(&mut self, topics: &[String]) {

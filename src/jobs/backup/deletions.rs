@@ -7,15 +7,15 @@
 use std::ops::Range;
 
 use super::draft::DraftRun;
-use super::shrinking::ShrunkLog;
+use super::shrunk_logs::ShrunkLog;
 use super::streams::{is_repartition_topic, own_commit};
+use crate::archive::backup::clock::RunTimes;
+use crate::archive::backup::inventory::{Inventory, LogId};
+use crate::archive::backup::rebuilding::batches;
+use crate::archive::backup::store::or_unreadable;
+use crate::archive::backup::topics::Topic;
 use crate::jobs::cleanup::Cleanup;
 use crate::log::LogError;
-use crate::log::backup::clock::RunTimes;
-use crate::log::backup::inventory::{Inventory, LogId};
-use crate::log::backup::rebuilding::batches;
-use crate::log::backup::store::or_unreadable;
-use crate::log::backup::topics::Topic;
 use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES};
 use crate::units::{Offset, Timestamp};
 use crate::write::append::now;

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use crate::archive::backup::inventory::Inventory;
+use crate::archive::backup::manifest::{Document, Keep, Run, Verdict};
+use crate::archive::backup::names::RunNumber;
+use crate::archive::backup::store::Store;
+use crate::archive::backup::topics::Topics;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
-use crate::log::backup::inventory::Inventory;
-use crate::log::backup::manifest::{Document, Keep, Run, Verdict};
-use crate::log::backup::names::RunNumber;
-use crate::log::backup::store::Store;
-use crate::log::backup::topics::Topics;
 use crate::log::cleaner::Cleaner;
 use crate::opened::source::Opened;
 

@@ -5,13 +5,13 @@ use std::ops::Range;
 
 use super::expiry::newest_complete_run;
 use super::rescues::{self, Rescue, is_selected};
+use crate::archive::backup::manifest::{Run, Verdict};
+use crate::archive::backup::names::RunNumber;
+use crate::archive::backup::opening::OpenRun;
+use crate::archive::backup::store::{or_damage, or_unreadable};
+use crate::archive::backup::topics::{Log, LossKind, SourceLoss, Stamp, Topic, Topics};
 use crate::jobs::selection::Selection;
 use crate::log::LogError;
-use crate::log::backup::manifest::{Run, Verdict};
-use crate::log::backup::names::RunNumber;
-use crate::log::backup::opening::OpenRun;
-use crate::log::backup::store::{or_damage, or_unreadable};
-use crate::log::backup::topics::{Log, LossKind, SourceLoss, Stamp, Topic, Topics};
 use crate::reader::plan::count;
 use crate::units::{Offset, TopicPartition};
 

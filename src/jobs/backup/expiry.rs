@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::archive::backup::clock::RunTimes;
+use crate::archive::backup::kept::Kept;
+use crate::archive::backup::manifest::Run;
+use crate::archive::backup::names::RunNumber;
+use crate::archive::backup::runs::Runs;
+use crate::archive::backup::store::or_damage;
+use crate::archive::backup::topics::Topics;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::backup::clock::RunTimes;
-use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::Run;
-use crate::log::backup::names::RunNumber;
-use crate::log::backup::runs::Runs;
-use crate::log::backup::store::or_damage;
-use crate::log::backup::topics::Topics;
 use crate::units::Timestamp;
 
 /// The name of a pruning has room for so many numbers.

@@ -1,8 +1,8 @@
 //! Finds the facts of a batch for the plan of a restore. Most batches tell them by their header, and are not decompressed.
 
+use crate::archive::backup::facts::RecordFacts;
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::jobs::copy::packing::{largest_by_header, most_bytes};
-use crate::log::backup::facts::RecordFacts;
 use crate::units::{Offset, Timestamp};
 
 /// Whether a restore may have to know that each record has a key.

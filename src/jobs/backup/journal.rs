@@ -8,10 +8,10 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
+use crate::archive::backup::inventory::SavedSegment;
+use crate::archive::backup::store::{Store, or_damage};
+use crate::archive::backup::topics::Log;
 use crate::log::LogError;
-use crate::log::backup::inventory::SavedSegment;
-use crate::log::backup::store::{Store, or_damage};
-use crate::log::backup::topics::Log;
 use crate::units::{Offset, ProducerId, Timestamp};
 use crate::write::append::now;
 

@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use super::journal::{self, Entry};
+use crate::archive::backup::inventory::SavedSegment;
+use crate::archive::backup::names::{self, RunNumber, SegmentName};
+use crate::archive::backup::store::Store;
+use crate::archive::backup::topics::Log;
+use crate::archive::backup::transactions::events_in;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::backup::inventory::SavedSegment;
-use crate::log::backup::names::{self, RunNumber, SegmentName};
-use crate::log::backup::store::Store;
-use crate::log::backup::topics::Log;
-use crate::log::backup::transactions::events_in;
 use crate::log::transactions::events::TxnEvents;
 use crate::reader::plan::count;
 use crate::threads::side_by_side::Crew;

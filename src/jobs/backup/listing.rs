@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::archive::backup::kept::Kept;
+use crate::archive::backup::manifest::{Check, Keep, Run};
+use crate::archive::backup::opening::with_way_out;
+use crate::archive::backup::runs::Runs;
+use crate::archive::backup::scope::{RunScope, last_begun_by};
+use crate::archive::backup::store::Store;
+use crate::archive::backup::topics::Topics;
 use crate::log::LogError;
-use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::{Check, Keep, Run};
-use crate::log::backup::opening::with_way_out;
-use crate::log::backup::runs::Runs;
-use crate::log::backup::scope::{RunScope, last_begun_by};
-use crate::log::backup::store::Store;
-use crate::log::backup::topics::Topics;
 use crate::units::Timestamp;
 
 pub(crate) struct Listing {

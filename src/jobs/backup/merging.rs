@@ -4,11 +4,11 @@
 
 use super::draft::DraftRun;
 use super::segment::{OpenSegment, Publisher};
+use crate::archive::backup::inventory::{Inventory, LogId, SavedSegment, Starts};
+use crate::archive::backup::names;
+use crate::archive::backup::store::{Store, is_cold, or_cold, or_unreadable};
+use crate::archive::backup::topics::Log;
 use crate::log::LogError;
-use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, Starts};
-use crate::log::backup::names;
-use crate::log::backup::store::{Store, is_cold, or_cold, or_unreadable};
-use crate::log::backup::topics::Log;
 use crate::threads::side_by_side::Crew;
 
 /// So many small segments fit into a full one.

@@ -15,7 +15,7 @@
 //! | `compaction` | finds saved records that the cleaner has removed |
 //! | `coverage` | withdraws the verdict of a run that lacks records or groups |
 //! | `streams` | tells the purges of Kafka Streams from losses |
-//! | `shrinking`, `deletions`, `accidents` | finds the saved records that the source lacks; tells retention from a loss; notes the losses |
+//! | `shrunk_logs`, `deletions`, `accidents` | finds the saved records that the source lacks; tells retention from a loss; notes the losses |
 //! | `rounds` | reads the groups and the partitions until they belong together, and cuts them |
 //! | `waves` | reads the partitions, some at a time |
 //! | `lane` | one partition: where it goes on, and what it lacks |
@@ -27,7 +27,7 @@
 //! | `merging` | joins small segments |
 //! | `summarising` | brings the summaries up to date |
 //! | `expiry`, `removal` | chooses the runs that `--keep` removes; deletes their files |
-//! | `shortening` | makes a shorter `--keep` wait |
+//! | `keep_grace_period` | makes a shorter `--keep` wait |
 //! | `pruning` | `--prune` |
 //! | `listing` | `--list` |
 //! | `earlier_runs`, `rescues` | what the run of a restore lacks; the histories that have the source's lost records |
@@ -44,6 +44,7 @@ pub(crate) mod earlier_runs;
 mod expiry;
 mod facts;
 mod journal;
+mod keep_grace_period;
 mod lane;
 mod leftovers;
 pub(crate) mod listing;
@@ -58,8 +59,7 @@ mod resuming;
 mod rounds;
 pub(crate) mod run;
 mod segment;
-mod shortening;
-mod shrinking;
+mod shrunk_logs;
 pub(super) mod streams;
 mod summarising;
 mod topics;

@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::{ControlFlow, RangeInclusive};
 
 use super::draft::DraftRun;
+use crate::archive::backup::names::{self, RunNumber, SegmentName};
+use crate::archive::backup::topics::{FormerTopic, Log, Stamp, Topic, Topics};
+use crate::format::names::BACKUP_DATA;
 use crate::log::LogError;
-use crate::log::backup::names::{self, RunNumber, SegmentName};
-use crate::log::backup::topics::{FormerTopic, Log, Stamp, Topic, Topics};
 use crate::log::notes::Loss;
 use crate::units::{PartitionId, TopicPartition};
 
@@ -43,7 +44,7 @@ impl DraftRun<'_> {
             return Ok(());
         }
         let mut found: BTreeMap<String, Topic> = BTreeMap::new();
-        self.store.list(names::DATA, &mut |key, _| {
+        self.store.list(BACKUP_DATA, &mut |key, _| {
             if let Some((run, name, segment)) = parse_segment(key)
                 && (first_run..=last_run.number).contains(&run)
                 && taken.binary_search(&name.topic).is_err()

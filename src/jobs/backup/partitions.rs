@@ -7,13 +7,13 @@ use super::facts::Keys;
 use super::lane::{Attempt, Lane, Precedence, Renewal, Shortfall, Step};
 use super::leftovers::Leftovers;
 use super::rounds::Watching;
-use super::shrinking::ShrunkLog;
+use super::shrunk_logs::ShrunkLog;
 use super::{compaction, streams};
+use crate::archive::backup::names::link_of;
+use crate::archive::backup::topics::{Log, Succession};
 use crate::client::Cluster;
 use crate::jobs::observer::path_of;
 use crate::jobs::selection::some_of;
-use crate::log::backup::names::link_of;
-use crate::log::backup::topics::{Log, Succession};
 use crate::log::gap::Deletions;
 use crate::opened::topic_gaps;
 

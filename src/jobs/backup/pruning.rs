@@ -9,18 +9,18 @@ use anyhow::{bail, ensure};
 use super::expiry::{self, before};
 use super::mending::mark_lost_segments;
 use super::removal::{self, Obsolete};
+use crate::archive::backup::clock::RunTimes;
+use crate::archive::backup::inventory::Inventory;
+use crate::archive::backup::kept::{Kept, Pruning};
+use crate::archive::backup::manifest::Run;
+use crate::archive::backup::names::RunNumber;
+use crate::archive::backup::opening::with_way_out;
+use crate::archive::backup::runs::Runs;
+use crate::archive::backup::store::{Store, or_damage};
+use crate::archive::backup::survey::Survey;
+use crate::archive::backup::topics::{SourceLoss, Topics};
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::backup::clock::RunTimes;
-use crate::log::backup::inventory::Inventory;
-use crate::log::backup::kept::{Kept, Pruning};
-use crate::log::backup::manifest::Run;
-use crate::log::backup::names::RunNumber;
-use crate::log::backup::opening::with_way_out;
-use crate::log::backup::runs::Runs;
-use crate::log::backup::store::{Store, or_damage};
-use crate::log::backup::survey::Survey;
-use crate::log::backup::topics::{SourceLoss, Topics};
 use crate::write::append::now;
 
 /// The changes of a `--prune`.

@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use super::expiry::before;
 use super::orphans::Orphans;
+use crate::archive::backup::clock::RunTimes;
+use crate::archive::backup::history::summaries::Summaries;
+use crate::archive::backup::inventory::{Inventory, starts};
+use crate::archive::backup::kept::Kept;
+use crate::archive::backup::manifest::{Removal, Run};
+use crate::archive::backup::names;
+use crate::archive::backup::runs::Runs;
+use crate::archive::backup::store::{Store, or_damage};
+use crate::archive::backup::survey::Survey;
+use crate::archive::backup::topics::Topics;
+use crate::format::names::BACKUP_DATA;
 use crate::log::LogError;
-use crate::log::backup::clock::RunTimes;
-use crate::log::backup::history::summaries::Summaries;
-use crate::log::backup::inventory::{Inventory, starts};
-use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::{Removal, Run};
-use crate::log::backup::names;
-use crate::log::backup::runs::Runs;
-use crate::log::backup::store::{Store, or_damage};
-use crate::log::backup::survey::Survey;
-use crate::log::backup::topics::Topics;
 use crate::threads::side_by_side::Crew;
 use crate::units::Timestamp;
 
@@ -80,7 +81,7 @@ impl Obsolete {
         let (needed, orphans) = needed_files(runs, removal)?;
         let removed = store.manifests(0..removal.below)?.into_iter().filter(|run| !kept.contains(*run));
         let mut obsolete = Self { manifests: removed.map(names::manifest).collect(), ..Self::default() };
-        store.list(names::DATA, &mut |key, file| {
+        store.list(BACKUP_DATA, &mut |key, file| {
             match names::run_of(key) {
                 Some(number) if number > removal.below => return ControlFlow::Break(()),
                 Some(_) if !needed.contains(&names::hash_of(key)) && !orphans.contains(key) => {

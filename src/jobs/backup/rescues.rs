@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::archive::backup::names::RunNumber;
+use crate::archive::backup::opening::OpenRun;
+use crate::archive::backup::runs::Runs;
+use crate::archive::backup::store::{or_cold, or_damage};
+use crate::archive::backup::topics::{LossKind, SourceLoss, Stamp, Topics};
 use crate::jobs::selection::{Selection, is_service_topic};
 use crate::log::LogError;
-use crate::log::backup::names::RunNumber;
-use crate::log::backup::opening::OpenRun;
-use crate::log::backup::runs::Runs;
-use crate::log::backup::store::{or_cold, or_damage};
-use crate::log::backup::topics::{LossKind, SourceLoss, Stamp, Topics};
 
 /// A history, and the losses whose records it has.
 pub(crate) struct Rescue {

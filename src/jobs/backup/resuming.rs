@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 use super::lane::Lane;
 use super::leftovers::Leftovers;
+use crate::archive::backup::inventory::SavedSegment;
+use crate::archive::backup::rebuilding::batches;
+use crate::archive::backup::store::{Store, or_damage};
 use crate::format::batch::{Decoder, Limits};
 use crate::format::occupancy::Occupancy;
 use crate::jobs::tombstones::Interval;
 use crate::jobs::tombstones::recount::{self, Recount, Tally};
 use crate::log::LogError;
-use crate::log::backup::inventory::SavedSegment;
-use crate::log::backup::rebuilding::batches;
-use crate::log::backup::store::{Store, or_damage};
 use crate::opened::source::Opened;
 use crate::threads::side_by_side::Crew;
 use crate::write::append::now;

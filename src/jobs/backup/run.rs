@@ -11,20 +11,20 @@ use super::checking::Checked;
 use super::draft::{DraftRun, Request};
 use super::leftovers::Leftovers;
 use super::removal::{self, Obsolete};
-use super::{expiry, pruning, shortening, summarising};
+use super::{expiry, keep_grace_period, pruning, summarising};
+use crate::archive::backup::clock::RunTimes;
+use crate::archive::backup::directory::SINGLE_WRITER_ADVICE;
+use crate::archive::backup::inventory::{Inventory, starts};
+use crate::archive::backup::manifest::{Contents, Document, Run, Summary, Verdict};
+use crate::archive::backup::names::{self, RunNumber};
+use crate::archive::backup::runs::{MARK_TEXT, Runs};
+use crate::archive::backup::store::{Published, Store, or_cold, or_damage};
+use crate::archive::backup::survey::Survey;
+use crate::archive::backup::topics::{Stamp, Topics};
 use crate::decode::places::Export;
 use crate::format::names::BACKUP_MARK;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::backup::clock::RunTimes;
-use crate::log::backup::directory::SINGLE_WRITER_ADVICE;
-use crate::log::backup::inventory::{Inventory, starts};
-use crate::log::backup::manifest::{Contents, Document, Run, Summary, Verdict};
-use crate::log::backup::names::{self, RunNumber};
-use crate::log::backup::runs::{MARK_TEXT, Runs};
-use crate::log::backup::store::{Published, Store, or_cold, or_damage};
-use crate::log::backup::survey::Survey;
-use crate::log::backup::topics::{Stamp, Topics};
 use crate::opened::source::Opened;
 use crate::write::append::now;
 
@@ -84,7 +84,7 @@ pub(crate) fn take(
         ..DraftRun::new(opened, &runs, request, observer, (previous.as_ref(), topics), &times)?
     };
     let run = draft.make(&runs, cluster_id, times, &mut checked, &leftovers).map_err(explain)?;
-    let endangered_runs = shortening::endangered_runs(&runs, &run, observer)?;
+    let endangered_runs = keep_grace_period::endangered_runs(&runs, &run, observer)?;
     store.commit(&run).map_err(|error| with_remedy(&runs, error.into()))?;
     leftovers.remove_drafts(store);
     let deleted = draft.delete_due(&runs, &run, checked.survey());
@@ -178,7 +178,7 @@ impl<'a> DraftRun<'a> {
         times: &RunTimes,
     ) -> Result<Self, LogError> {
         let contents = previous.map(|previous| &previous.contents);
-        let keep = shortening::next_keep(runs, request, times)?;
+        let keep = keep_grace_period::next_keep(runs, request, times)?;
         let period = request.keep.and(keep).and_then(|keep| keep.period_ms).map(Duration::from_millis);
         Ok(Self {
             opened,

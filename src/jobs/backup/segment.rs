@@ -6,11 +6,11 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use parking_lot::Mutex;
 
 use super::journal::{Entry, Journal};
+use crate::archive::backup::facts::RecordFacts;
+use crate::archive::backup::inventory::{LogId, SavedSegment};
+use crate::archive::backup::names::{self, RunNumber, SegmentName};
+use crate::archive::backup::store::{Draft, Store};
 use crate::log::LogError;
-use crate::log::backup::facts::RecordFacts;
-use crate::log::backup::inventory::{LogId, SavedSegment};
-use crate::log::backup::names::{self, RunNumber, SegmentName};
-use crate::log::backup::store::{Draft, Store};
 use crate::log::transactions::events::TxnEvents;
 use crate::net::s3::MAX_UPLOADS;
 use crate::units::Offset;

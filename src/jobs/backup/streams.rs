@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use super::draft::DraftRun;
 use super::lane::deleted_unsaved;
+use crate::archive::backup::topics::{Commit, Commits};
 use crate::jobs::handover;
-use crate::log::backup::topics::{Commit, Commits};
 use crate::log::gap::Deletions;
 use crate::net::retry::Pauses;
 use crate::units::{Offset, TopicPartition};

@@ -8,15 +8,15 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::checking::Checked;
+use crate::archive::backup::history::collected::{Collected, FirstRun};
+use crate::archive::backup::history::summaries::{Summaries, Summary};
+use crate::archive::backup::history::walk::{Halt, Walk};
+use crate::archive::backup::manifest::{Document, Run};
+use crate::archive::backup::names::{self, RunNumber};
+use crate::archive::backup::runs::{RunFiles, Runs};
+use crate::archive::backup::store::or_damage;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::backup::history::collected::{Collected, FirstRun};
-use crate::log::backup::history::summaries::{Summaries, Summary};
-use crate::log::backup::history::walk::{Halt, Walk};
-use crate::log::backup::manifest::{Document, Run};
-use crate::log::backup::names::{self, RunNumber};
-use crate::log::backup::runs::{RunFiles, Runs};
-use crate::log::backup::store::or_damage;
 use crate::log::wanted::Chosen;
 use crate::threads::progress::{Step, Total};
 

@@ -9,11 +9,11 @@
 use anyhow::bail;
 
 use super::draft::DraftRun;
+use crate::archive::backup::topics::{FormerTopic, Topic};
 use crate::catalog::Tree;
 use crate::jobs::descriptions::describe;
 use crate::jobs::handover;
 use crate::jobs::selection::{some_of, topics_in};
-use crate::log::backup::topics::{FormerTopic, Topic};
 
 impl DraftRun<'_> {
     /// Returns the topics whose records are to be read.

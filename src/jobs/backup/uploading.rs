@@ -15,12 +15,12 @@ use super::leftovers::Leftovers;
 use super::run::{Previous, cluster_id, times_now};
 use super::segment::Publisher;
 use super::waves::Waves;
+use crate::archive::backup::names::RunNumber;
+use crate::archive::backup::runs::Runs;
+use crate::archive::backup::store::Store;
 use crate::jobs::observer::Observer;
 use crate::jobs::shard::Shard;
 use crate::log::LogError;
-use crate::log::backup::names::RunNumber;
-use crate::log::backup::runs::Runs;
-use crate::log::backup::store::Store;
 use crate::opened::source::Opened;
 
 /// A shard looks this often whether its run is committed.

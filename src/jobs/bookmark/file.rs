@@ -11,7 +11,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::log::backup::topics::LastBatch;
+use crate::archive::backup::topics::LastBatch;
 use crate::units::Offset;
 
 pub(super) const VERSION: u32 = 1;

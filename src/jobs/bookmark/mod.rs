@@ -20,10 +20,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 
+use crate::archive::backup::topics::LastBatch;
 use crate::jobs::continuity::{batch_before, source_identity, topic_id};
 use crate::jobs::selection::some_of;
 use crate::log::LogError;
-use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;

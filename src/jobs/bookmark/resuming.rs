@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::file::Mark;
+use crate::archive::backup::topics::LastBatch;
 use crate::jobs::continuity::{Evidence, batch_before, is_replaced, topic_id};
 use crate::log::LogError;
-use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
 use crate::opened::source::Opened;
 use crate::reader::stretch;

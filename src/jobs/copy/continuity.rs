@@ -6,9 +6,9 @@ use anyhow::bail;
 
 use super::source::Source;
 use super::state::State;
+use crate::archive::backup::topics::LastBatch;
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::observer::{Observer, path_of};
-use crate::log::backup::topics::LastBatch;
 use crate::reader::plan::Plan;
 use crate::reader::stretch;
 use crate::threads::side_by_side::Crew;

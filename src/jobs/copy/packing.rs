@@ -6,12 +6,12 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::offset_map::Ranges;
+use crate::archive::backup::topics::LastBatch;
 use crate::decode::{Meanings, NewIds};
 use crate::format::batch::{Batch, Codec};
 use crate::format::new_batch::NewBatch;
 use crate::format::record::{Record, TimestampType};
 use crate::log::LogError;
-use crate::log::backup::topics::LastBatch;
 use crate::query::condition::Condition;
 use crate::reader::work::{InBatch, Order, Work};
 use crate::units::Timestamp;

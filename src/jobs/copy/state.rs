@@ -16,9 +16,9 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+use crate::archive::backup::topics::LastBatch;
 use crate::jobs::observer::Observer;
 use crate::jobs::tombstones::recount::Recount;
-use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Deletions, Gap};
 use crate::storage::files::disk::{self, SystemDisk};
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};

@@ -8,7 +8,7 @@ use crate::client::Intent;
 use crate::jobs::destination::{Destination, NewTopic};
 use crate::jobs::observer::{Observer, counted};
 use crate::log::metadata::{Layer, TopicInCluster};
-use crate::log::source::data_directories;
+use crate::log::source::local::data_directories;
 use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
 use crate::opened::options::topic_options::{CONFIGS, TopicChoices};
 use crate::units::PartitionId;

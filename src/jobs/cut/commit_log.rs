@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::log::backup::topics::Commit;
+use crate::archive::backup::topics::Commit;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, ProducerId, TopicPartition};
 

@@ -14,8 +14,8 @@ use super::commit_log::{CommitLog, Entry};
 use super::evidence::{Doubt, Evidence, internal};
 use super::matching::{self, FUTURE, PAST, Rank, Sequence};
 use super::trail::{Earlier, Marker};
+use crate::archive::backup::topics::{Commit, CommitChanges, Commits};
 use crate::catalog::coordinators::OFFSETS_TOPIC;
-use crate::log::backup::topics::{Commit, CommitChanges, Commits};
 use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 
 /// The commits that were read before the ends of the logs, by topic.

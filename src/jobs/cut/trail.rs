@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::clocks::Stamp;
-use crate::log::backup::topics::Log;
+use crate::archive::backup::topics::Log;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp};
 

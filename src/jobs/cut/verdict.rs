@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::disks;
+use crate::archive::backup::manifest::Verdict;
 use crate::catalog::coordinators::TRANSACTIONS_TOPIC;
-use crate::log::backup::manifest::Verdict;
 use crate::opened::source::Opened;
 
 /// The facts that a job has found by reading its topics.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::plan::{Candidate, Plan, Remarks, Restore, TopicPlan};
+use crate::archive::backup::topics::Commits;
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::client::{Operation, Rights};
 use crate::jobs::commits::{self, GroupOffsets};
 use crate::jobs::handover;
 use crate::jobs::observer::counted;
 use crate::jobs::selection::some_of;
-use crate::log::backup::topics::Commits;
 use crate::units::ProducerId;
 
 impl Restore<'_> {

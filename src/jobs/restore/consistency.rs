@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::findings::Scans;
 use super::plan::{Candidate, Remarks, Restore, TopicPlan};
+use crate::archive::backup::manifest::Verdict;
+use crate::archive::backup::topics::{Commits, change_commits};
 use crate::jobs::cut::disks;
 use crate::jobs::cut::verdict::Findings;
-use crate::log::backup::manifest::Verdict;
-use crate::log::backup::topics::{Commits, change_commits};
 use crate::view::scope::Isolation;
 
 impl Restore<'_> {

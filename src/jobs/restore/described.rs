@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::findings::{Rules, Scan};
 use super::plan::Restore;
 use super::survey::Lane;
-use crate::log::backup::shown::ShownSegment;
+use crate::archive::backup::shown::ShownSegment;
 use crate::units::Offset;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;

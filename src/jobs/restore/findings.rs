@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
+use crate::archive::backup::inventory::SavedSegment;
 use crate::format::batch::Codec;
 use crate::format::record::Record;
 use crate::jobs::copy::packing::{largest_by_header, may_exceed};
-use crate::log::backup::inventory::SavedSegment;
 use crate::reader::plan::count;
 use crate::reader::work::InBatch;
 use crate::units::{Offset, PartitionId, Timestamp};

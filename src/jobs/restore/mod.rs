@@ -14,9 +14,9 @@
 //! | `consistency` | the verdict on the transactions, and the cut of disks |
 //! | `old_offsets`, `filling`, `fillers` | plans `--keep-offsets`; sends and deletes the fillers; their batches |
 //! | `moved_files` | `--only groups`, for topics whose records have come as files |
-//! | `loosening` | the settings that differ during the load |
+//! | `temporary_configs` | the settings that differ during the load |
 //! | `retention` | the records that the destination will delete at once |
-//! | `weakening` | the ways in which a topic protects its records less than in the source |
+//! | `weaker_configs` | the ways in which a topic protects its records less than in the source |
 //! | `state_topics` | the topics of a registry or of Connect that would stay uncompacted |
 //! | `access`, `acls`, `schemas` | the user's rights and the groups' members; ACLs; schemas |
 //! | `execution`, `preparing` | performs the plan; creates and configures the topics |
@@ -41,7 +41,6 @@ pub(crate) mod execution;
 mod fillers;
 mod filling;
 mod findings;
-mod loosening;
 mod moved_files;
 mod offsets;
 mod old_offsets;
@@ -56,4 +55,5 @@ mod sharding;
 mod state_topics;
 mod survey;
 mod target;
-mod weakening;
+mod temporary_configs;
+mod weaker_configs;

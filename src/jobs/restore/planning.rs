@@ -13,6 +13,7 @@ use super::findings::Scans;
 use super::moved_files::moved_offsets;
 use super::plan::{Candidate, Plan, Remarks, Request, Restore, Stage, TopicPlan};
 use super::survey::Lane;
+use crate::archive::backup::topics::Commits;
 use crate::client::Intent;
 use crate::decode::UsedIds;
 use crate::jobs::copy::source::Source;
@@ -21,7 +22,6 @@ use crate::jobs::destination::{Destination, check_topic};
 use crate::jobs::observer::{Observer, counted};
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
 use crate::log::LogError;
-use crate::log::backup::topics::Commits;
 use crate::opened::hints;
 use crate::opened::source::OpenedSource;
 use crate::reader::bounds::TopicBounds;
@@ -107,7 +107,7 @@ impl<'a> Restore<'a> {
             self.compare_moved_records(&mut topics, &lanes, &mut remarks)?;
         }
         self.warn_of_fillers(&topics);
-        remarks.steps.extend(self.warn_of_weakening(&topics));
+        remarks.steps.extend(self.warn_of_weaker_configs(&topics));
         self.warn_of_uncompacted(&topics, &scans);
         let transactional = transactional_topics(&topics, &scans);
         let verdict = self.judge_transactions(&topics, &transactional, &mut remarks);

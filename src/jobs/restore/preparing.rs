@@ -8,7 +8,7 @@ use anyhow::{anyhow, ensure};
 use super::admin::{ADMIN_CREW, Admin};
 use super::configs::{KEEPING, MAX_MESSAGE_BYTES, changes, listed, omitting};
 use super::plan::{Plan, Restore, TopicPlan};
-use super::weakening::unplanned;
+use super::weaker_configs::unplanned;
 use crate::client::{At, Config, ErrorKind, Intent};
 use crate::net::retry::Pauses;
 use crate::units::PartitionId;

@@ -12,12 +12,12 @@ use anyhow::{Context as _, bail, ensure};
 use super::admin::ADMIN_CREW;
 use super::configs::{Configs, KEEPING, MAX_MESSAGE_BYTES, Target, changes, joined, omitting, owned};
 use super::plan::{Candidate, Remarks, Restore, TopicPlan};
+use crate::archive::backup::topics::Commits;
 use crate::client::{
     ClientError, Config, ConfigChanges, ConfigSource, ErrorKind, Intent, Topic, WantedTopic,
 };
 use crate::jobs::copy::topic::is_source;
 use crate::jobs::descriptions::chosen_configs;
-use crate::log::backup::topics::Commits;
 use crate::log::notes::MIN_INSYNC_REPLICAS;
 use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::units::PartitionId;
@@ -102,7 +102,7 @@ impl Restore<'_> {
             configs.extend(value.map(|value| (name, value)));
         }
         topic.target = Target { configs: target.present.clone(), ..target };
-        self.recognise_loosening(topic);
+        self.recognise_temporary_configs(topic);
         Ok(())
     }
 

@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::split::Split;
+use crate::archive::excerpt::{Excerpt, StoredSegment};
 use crate::log::LogError;
 use crate::log::segment::Segment;
-use crate::log::source::excerpt::{Excerpt, StoredSegment};
 use crate::log::transactions::{Aborted, Finding, Unlisted, open_before_each};
 use crate::reader::plan::{self, Plan};
 use crate::units::Offset;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
 
+use crate::archive::excerpt::Excerpt;
 use crate::catalog::Catalog;
 use crate::catalog::excerpts::SchemaFiles;
 use crate::config::Config;
 use crate::decode::LatestIds;
 use crate::jobs::continuity::{source_identity, topic_id};
 use crate::jobs::observer::path_of;
-use crate::log::source::excerpt::Excerpt;
 use crate::log::transactions::{Aborted, TransactionOutcomes};
 use crate::opened::source::{Opened, OpenedSource};
 use crate::reader::opening;

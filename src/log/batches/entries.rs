@@ -87,11 +87,6 @@ impl<F: ReadAt + Clone> Entries<F> {
         self.len
     }
 
-    /// Whether [`Self::len`] is 0.
-    pub const fn is_empty(&self) -> bool {
-        self.len == 0
-    }
-
     /// Makes the next step read at `position`.
     pub const fn seek(&mut self, position: Position) {
         self.position = position;

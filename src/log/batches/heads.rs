@@ -9,9 +9,6 @@ use crate::storage::files::memory;
 use crate::storage::files::{self, ReadAt};
 use crate::units::Offset;
 
-#[doc(hidden)]
-pub use crate::storage::files::head_of;
-
 /// The number of bytes that are needed to recognise a file's type.
 pub(in crate::log) const HEAD_LEN: usize = 64;
 

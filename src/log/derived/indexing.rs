@@ -10,9 +10,6 @@ use crate::format::index::{AbortedTxn, OffsetEntry, TimeEntry};
 use crate::format::names::FileType;
 use crate::units::{Offset, Position, Timestamp};
 
-#[doc(hidden)]
-pub use NewEntries as Due;
-
 /// Kafka's default of `index.interval.bytes`.
 pub const DEFAULT_INTERVAL_BYTES: u64 = 4096;
 

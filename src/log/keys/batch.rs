@@ -15,7 +15,7 @@ const FIRST_READ: usize = 16 * 1024;
 ///
 /// # Errors
 /// If the log can't be read.
-pub fn batch(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch>, LogError> {
+pub(crate) fn batch(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch>, LogError> {
     if partition.is_fetched_on_demand() {
         return partition.find(entry.offset());
     }

@@ -12,7 +12,7 @@ use crate::units::Offset;
 
 /// The entries of a partition at one time.
 #[derive(Debug, Clone, Default)]
-pub struct Entries {
+pub(crate) struct Entries {
     pub(super) runs: Arc<[Arc<Run>]>,
     last_damage: Arc<OnceLock<Option<Offset>>>,
 }
@@ -40,7 +40,7 @@ impl Entries {
     ///
     /// # Errors
     /// If a file of the index can't be read, or is damaged.
-    pub fn last_before(&self, hash: u64, offset: Offset) -> io::Result<Option<Entry>> {
+    pub(crate) fn last_before(&self, hash: u64, offset: Offset) -> io::Result<Option<Entry>> {
         let mut last: Option<Entry> = None;
         for run in self.runs.iter() {
             let found = run.last_before(hash, offset)?;
@@ -56,7 +56,7 @@ impl Entries {
     ///
     /// # Errors
     /// Like [`Self::last_before`].
-    pub fn first_from(&self, hash: u64, offset: Offset) -> io::Result<Option<Entry>> {
+    pub(crate) fn first_from(&self, hash: u64, offset: Offset) -> io::Result<Option<Entry>> {
         let mut first: Option<Entry> = None;
         for run in self.runs.iter() {
             let found = run.first_from(hash, offset)?;
@@ -72,13 +72,13 @@ impl Entries {
     ///
     /// # Errors
     /// Like [`Self::last_before`].
-    pub fn in_order(&self, hash: u64) -> io::Result<Merged> {
+    pub(crate) fn in_order(&self, hash: u64) -> io::Result<Merged> {
         Merged::new(self.runs.iter(), (hash, 0))
     }
 }
 
 /// Turns an error in the index's own files into an error of the partition.
-pub fn index_error(partition: &Partition, error: io::Error) -> LogError {
+pub(crate) fn index_error(partition: &Partition, error: io::Error) -> LogError {
     let path: &Path = partition.origin.path();
     LogError::Io { path: path.to_owned(), action: "index by key", source: error }
 }

@@ -10,7 +10,7 @@ use crate::units::{Offset, Position};
 /// Says that a batch contains a key, and where the key's last record in that batch is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, FromBytes, IntoBytes, Immutable, KnownLayout, Unaligned)]
 #[repr(C)]
-pub struct Entry {
+pub(crate) struct Entry {
     hash: U64,
     /// Never negative, so the bytes sort like the offsets.
     offset: U64,
@@ -35,7 +35,7 @@ const _: () = assert!(size_of::<Entry>() == ENTRY_LEN);
 
 impl Entry {
     /// An entry for the record at `offset`, in the batch at `position` of its segment.
-    pub fn new(hash: u64, offset: Offset, position: Position) -> Self {
+    pub(crate) fn new(hash: u64, offset: Offset, position: Position) -> Self {
         let offset = u64::try_from(offset.0).unwrap_or(0);
         // Segments are shorter than 4 GiB. A wrong position would only make the look-up search by offset.
         let position = u32::try_from(position.0).unwrap_or(u32::MAX);
@@ -43,17 +43,17 @@ impl Entry {
     }
 
     /// The hash of the key, see [`hash`](super::hash::hash).
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         self.hash.get()
     }
 
     /// The offset of the key's last record in the batch.
-    pub fn offset(&self) -> Offset {
+    pub(crate) fn offset(&self) -> Offset {
         Offset(i64::try_from(self.offset.get()).unwrap_or(i64::MAX))
     }
 
     /// The position of the batch in its segment.
-    pub fn position(&self) -> Position {
+    pub(crate) fn position(&self) -> Position {
         Position(u64::from(self.position.get()))
     }
 

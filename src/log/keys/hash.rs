@@ -6,18 +6,18 @@ use sha2::{Digest as _, Sha256};
 
 /// Longer keys are hashed with SHA-256. Their file names contain the first 16 hex digits, so that users can compute them with
 /// `sha256sum`.
-pub const LONG_KEY: usize = 64;
+pub(crate) const LONG_KEY: usize = 64;
 
 const SEED: u64 = 0x9e37_79b9_7f4a_7c15;
 const FACTOR: u64 = 0xa076_1d64_78bd_642f;
 
 /// The hash of a key.
-pub fn hash(key: &[u8]) -> u64 {
+pub(crate) fn hash(key: &[u8]) -> u64 {
     if key.len() > LONG_KEY { of_long(key) } else { of_short(key) }
 }
 
 /// The first eight bytes of a key's SHA-256.
-pub fn of_long(key: &[u8]) -> u64 {
+pub(crate) fn of_long(key: &[u8]) -> u64 {
     let digest = Sha256::digest(key);
     digest.iter().take(8).fold(0, |number, byte| number << 8 | u64::from(*byte))
 }

@@ -24,7 +24,7 @@ const ATTEMPTS: u32 = 5;
 
 /// The index of one partition's keys.
 #[derive(Debug)]
-pub struct KeyIndex {
+pub(crate) struct KeyIndex {
     pub(super) space: Arc<KeySpace>,
     pub(super) keying: Arc<Keying>,
     /// The entries of a live cluster. Other sources use `work` and `known`.
@@ -46,7 +46,7 @@ struct CurrentEntries {
 
 /// The caller's settings for building an index.
 #[derive(Clone, Copy)]
-pub struct BuildOptions<'a> {
+pub(crate) struct BuildOptions<'a> {
     /// The cache in which runs of sealed segments are saved.
     pub cache: Option<&'a Sidecars>,
     /// Called with the number of bytes read since its last call. It may sleep to limit the read rate.
@@ -54,11 +54,6 @@ pub struct BuildOptions<'a> {
 }
 
 impl KeyIndex {
-    /// An empty index. Nothing is read yet.
-    pub fn new(space: Arc<KeySpace>) -> Self {
-        Self::with_keying(space, Keying::default())
-    }
-
     pub(crate) fn with_keying(space: Arc<KeySpace>, keying: Keying) -> Self {
         let (done, total) = (AtomicU64::new(0), AtomicU64::new(0));
         let keying = Arc::new(keying);
@@ -71,7 +66,11 @@ impl KeyIndex {
     ///
     /// # Errors
     /// If the partition can't be read, or a file of the index can't be written.
-    pub fn entries(&self, partition: &Partition, options: BuildOptions<'_>) -> Result<Entries, LogError> {
+    pub(crate) fn entries(
+        &self,
+        partition: &Partition,
+        options: BuildOptions<'_>,
+    ) -> Result<Entries, LogError> {
         if partition.is_fetched_on_demand() {
             partition.confirm_end(None)?;
             return self.entries_below(partition, partition.log_end()?, options);
@@ -97,7 +96,7 @@ impl KeyIndex {
     }
 
     /// Clears the index, for example after an error in one of its files.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         self.stretches.lock().discard();
         let mut work = self.work.lock();
         work.discard();
@@ -108,7 +107,7 @@ impl KeyIndex {
     ///
     /// # Errors
     /// If the partition can't be listed.
-    pub fn is_far(&self, partition: &Partition) -> Result<bool, LogError> {
+    pub(crate) fn is_far(&self, partition: &Partition) -> Result<bool, LogError> {
         if partition.is_fetched_on_demand() {
             let holes = self.holes_in(partition.log_start()?..partition.log_end()?);
             return Ok(holes.is_none_or(|holes| !holes.is_empty()));
@@ -123,7 +122,7 @@ impl KeyIndex {
     }
 
     /// The number of bytes read and the total, while an index is being built.
-    pub fn progress(&self) -> Option<(u64, u64)> {
+    pub(crate) fn progress(&self) -> Option<(u64, u64)> {
         let (done, total) = (self.done.load(Ordering::Relaxed), self.total.load(Ordering::Relaxed));
         (total > 0).then_some((done.min(total), total))
     }

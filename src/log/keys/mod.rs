@@ -39,7 +39,7 @@ mod collector;
 mod entries;
 mod entry;
 mod fetched;
-pub mod hash;
+pub(crate) mod hash;
 mod index;
 mod keying;
 pub(crate) mod latest;
@@ -53,18 +53,14 @@ mod space;
 mod stretch;
 mod stretches;
 
-pub use batch::batch;
+pub(crate) use batch::batch;
 pub(crate) use batch::batches;
-pub use entries::{Entries, index_error};
-pub use entry::Entry;
+pub(crate) use entries::{Entries, index_error};
+pub(crate) use entry::Entry;
 pub(crate) use entry::{ENVELOPED, FIRST_KEY_HASH, FRAMED, MISFITS};
 pub(crate) use fetched::confirm_all;
-pub use index::{BuildOptions, KeyIndex};
+pub(crate) use index::{BuildOptions, KeyIndex};
 pub(crate) use keying::{Keying, Misfits};
 pub(crate) use ranges::Ranges;
-pub use run::Merged;
-pub use space::KeySpace;
+pub(crate) use space::KeySpace;
 pub(crate) use stretch::Collector;
-
-#[doc(hidden)]
-pub use BuildOptions as Means;

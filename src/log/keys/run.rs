@@ -164,7 +164,7 @@ impl Cursor {
 
 /// Iterates over the entries of several runs, in order.
 #[derive(Debug)]
-pub struct Merged {
+pub(crate) struct Merged {
     cursors: Vec<Cursor>,
     /// The next entry of each run.
     heads: Vec<Option<Entry>>,

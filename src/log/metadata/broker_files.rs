@@ -13,9 +13,6 @@ use crate::log::source::spec::CLUSTER_SCHEME;
 use crate::log::source::spec::{MAX_PROPERTIES_BYTES, data_directories_of, properties_of, split_spec};
 use crate::storage::files;
 
-#[doc(hidden)]
-pub use BrokerFiles as Places;
-
 /// The topic in which brokers store metadata of tiered segments.
 const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
 

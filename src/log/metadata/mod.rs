@@ -17,9 +17,6 @@ pub mod metadata_log;
 mod reported;
 pub mod synonyms;
 
-#[doc(hidden)]
-pub use {broker_files as places, image as metadata};
-
 pub use crate::log::source::services::{Layer, TopicInCluster};
 
 use std::collections::BTreeMap;
@@ -105,12 +102,6 @@ impl Cluster {
     /// Whether each call ends within a time limit. Reading files has none, since a file system may hang.
     pub const fn has_time_limit(&self) -> bool {
         self.reported.is_some()
-    }
-
-    /// Whether the source is a live cluster.
-    #[deprecated = "use `has_time_limit`"]
-    pub const fn is_live(&self) -> bool {
-        self.has_time_limit()
     }
 
     /// The id and the configurations of a topic, see [`ClusterConfigs::of_topic`]. A source that knows them is asked.

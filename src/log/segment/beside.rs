@@ -7,11 +7,9 @@ use std::sync::Arc;
 
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
+use crate::storage::files::real;
 use crate::storage::files::{self, FileId, SourceFile};
 use crate::units::Offset;
-
-#[doc(hidden)]
-pub use {crate::storage::files::real, SiblingFiles as Beside};
 
 /// The largest index that is read, in bytes. Kafka's default is 10 MiB (`segment.index.bytes`).
 pub const MAX_INDEX_BYTES: u64 = 256 * 1024 * 1024;

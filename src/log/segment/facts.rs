@@ -5,9 +5,6 @@ use std::sync::OnceLock;
 
 use crate::units::Timestamp;
 
-#[doc(hidden)]
-pub use VisibleRecords as Shown;
-
 /// Results about a sealed segment. Each is computed when it is first needed.
 #[derive(Debug, Default)]
 pub struct Facts {

@@ -12,9 +12,6 @@ use std::time::SystemTime;
 use crate::log::batches::scan::BatchHead;
 use crate::storage::files::{self, ReadAt};
 
-#[doc(hidden)]
-pub use crate::log::batches::scan::{BatchHead as Reached, LastBatchRead as Farthest};
-
 /// How many bytes before the known end are compared.
 const LAST_LEN: usize = 64;
 

@@ -30,11 +30,6 @@ pub(in crate::log) mod uid;
 
 pub use uid::SegmentUid;
 
-#[doc(hidden)]
-pub use crate::log::batches::{entries, index_check, scan, start, suspects};
-#[doc(hidden)]
-pub use {beside::base_of_name, file_state as seen};
-
 use std::io;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -47,8 +42,6 @@ use crate::format::batch::Limits;
 use crate::format::index::{AbortedTxn, TxnIndex};
 use crate::format::names::{FileType, PackedSegment, TieredFile};
 use crate::log::LogError;
-#[doc(hidden)]
-pub use crate::log::batches::heads;
 use crate::log::batches::scan::{BatchHead, LastBatchRead, Scanner, Start, Step, Tail};
 use crate::log::listed::SharedSource;
 use crate::log::problem::{Kind, Problem};
@@ -179,18 +172,6 @@ impl Segment {
             self.open()?;
         }
         Ok(self.min_offset() > offset)
-    }
-
-    /// Checks that the segment has its records from `offset` on. Retention may delete them before they are fetched.
-    ///
-    /// # Errors
-    /// [`LogError::Stale`] if records are missing, or if the segment can't be opened.
-    #[deprecated = "a listed segment of topicfs's own sources always has all of its records"]
-    pub fn check_whole_from(&self, offset: Offset) -> Result<(), LogError> {
-        if self.shared.source.makes_segments() && self.open()?.0.deleted_below() > offset {
-            return Err(self.stale());
-        }
-        Ok(())
     }
 
     /// Sets the first offset of the next segment. After a truncation there may be none any more.

@@ -26,9 +26,6 @@ use crate::log::segment::{LogFile, Segment};
 use crate::storage::files::memory;
 use crate::units::{LeaderEpoch, Offset, Period, Position, Timestamp};
 
-#[doc(hidden)]
-pub use TimeMatch as Timed;
-
 /// The smallest size of a stretch in bytes of the log. One batch may be larger.
 const STRETCH_BYTES: u64 = 1024 * 1024;
 /// The smallest distance between marks in bytes of the log. Half of it would double the memory for marks, and save some

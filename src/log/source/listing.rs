@@ -19,7 +19,6 @@ pub struct PartitionList {
     /// Directories that could not be listed, and why.
     pub unlisted: Vec<(PathBuf, io::ErrorKind)>,
     /// The topic of each problem that concerns one topic of a cluster, by its index in `problems`.
-    #[doc(hidden)]
     pub failed_topics: HashMap<usize, String>,
     /// The cluster that the source says it belongs to.
     pub cluster_id: Option<String>,

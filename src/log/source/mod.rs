@@ -12,35 +12,26 @@
 //! | `on_demand`, [`services`] | optional parts: fetching records; configurations, coordinators and traffic |
 //! | `spec` | splits SOURCE into paths |
 //! | [`local`] | the source for directories; `live` has the one for a cluster |
-//! | `excerpt` | the segments of a split |
-//! | `released` | the paths that earlier releases had |
 //!
 //! Features that need files, such as `segments/`, `dump/`, `clean` and `recover`, ask for the `Origin` of a partition. A partition
 //! without a directory doesn't have these features.
 
-pub(crate) mod excerpt;
 mod listing;
 pub mod local;
 pub(crate) mod on_demand;
-mod released;
 pub mod services;
 pub(crate) mod spec;
 
 pub use listing::{Cost, Origin, PartitionInfo, PartitionList, SegmentInfo};
-#[doc(hidden)]
-pub use local::{checkpoints, data_directories, tiered};
-pub use spec::{CLUSTER_HAS_NO_FILES, SourceOptions};
+pub use spec::CLUSTER_HAS_NO_FILES;
 
 pub use crate::storage::files::{FileState, OpenFile, SegmentId};
-#[doc(hidden)]
-pub use released::*;
 
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::Cluster;
 use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::problem::Problem;
@@ -52,7 +43,6 @@ use crate::storage::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Where partitions come from. Each call may block: it runs on the thread of the request that needs it.
-#[expect(deprecated, reason = "the defaults keep older implementations working")]
 pub trait Source: Debug + Send + Sync {
     /// The partitions that exist now. Returns the same `Arc` until something has changed.
     fn partitions(&self) -> Arc<PartitionList>;
@@ -91,7 +81,6 @@ pub trait Source: Debug + Send + Sync {
     }
 
     /// Returns the checkpoints that apply to a partition in a data directory.
-    #[doc(hidden)]
     fn checkpoints(&self, _partition: &PartitionInfo) -> Option<&Checkpoints> {
         None
     }
@@ -100,7 +89,6 @@ pub trait Source: Debug + Send + Sync {
     ///
     /// # Errors
     /// If the partition can't be listed.
-    #[doc(hidden)]
     fn examine_uploads(
         &self,
         _partition: &PartitionInfo,
@@ -110,7 +98,6 @@ pub trait Source: Debug + Send + Sync {
     }
 
     /// Returns the offset behind the last batch of an upload that was examined. It may lie within the next segment.
-    #[doc(hidden)]
     fn upload_end(&self, _upload: &SegmentInfo) -> Option<Offset> {
         None
     }
@@ -157,25 +144,19 @@ pub trait Source: Debug + Send + Sync {
 
     /// How expensive it is to read records. A single segment may cost more, see [`SegmentInfo::cost`].
     fn read_cost(&self) -> ReadCost {
-        if self.live_cluster().is_some() { ReadCost::Range } else { ReadCost::Local }
+        ReadCost::Local
     }
 
     /// Whether the source makes segments of the records that it fetches, rather than listing those that a broker has written.
     /// Such segments have no indexes and aren't shown as files. Batches may cross their listed bounds, so a segment learns its
     /// bounds when it is opened, see [`OpenFile::offsets`].
     fn makes_segments(&self) -> bool {
-        self.has_loose_bounds()
+        false
     }
 
     /// The optional parts that answer questions which aren't about records.
     fn services(&self) -> Services<'_> {
-        self.live_cluster().map(Services::from_brokers).unwrap_or_default()
-    }
-
-    /// Gives the default of [`Self::makes_segments`].
-    #[deprecated = "use `makes_segments`"]
-    fn has_loose_bounds(&self) -> bool {
-        false
+        Services::default()
     }
 
     /// Whether a segment can be read without fetching or unpacking it first.
@@ -188,14 +169,7 @@ pub trait Source: Debug + Send + Sync {
         Vec::new()
     }
 
-    /// Gives the defaults of [`Self::read_cost`] and [`Self::services`].
-    #[deprecated = "use `read_cost` or `services`"]
-    fn live_cluster(&self) -> Option<&Cluster> {
-        None
-    }
-
     /// The part of the source that fetches records, if its listings have segments with [`Cost::Missing`].
-    #[doc(hidden)]
     fn on_demand(&self) -> Option<&dyn OnDemand> {
         None
     }
@@ -218,8 +192,6 @@ pub enum ReadCost {
     Local,
     /// A read fetches about the requested range over the network.
     Range,
-    /// The first read of a segment downloads all of it.
-    Download,
 }
 
 impl ReadCost {

@@ -61,11 +61,6 @@ pub trait OnDemand {
     /// Says how often the process needs the records that it reads from now on.
     fn expect_reads(&self, _reads: Reads) {}
 
-    /// Returns the last value of [`Self::expect_reads`]. Released programs may call it.
-    fn expected_reads(&self) -> Reads {
-        Reads::Repeated
-    }
-
     /// Says that all records must come from the source itself, and that none may stay in the cache.
     fn bypass_cache(&self) {}
 

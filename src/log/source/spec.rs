@@ -6,11 +6,12 @@ use std::time::Duration;
 use crate::client::{Settings, SettingsError};
 use crate::format::batch::Limits;
 use crate::format::properties::Properties;
-use crate::log::{LogError, archive};
+use crate::log::LogError;
 use crate::storage::files;
+use crate::storage::files::archive_paths;
 
 /// The beginning of a cluster's address: `kafka://HOST:PORT`.
-pub const CLUSTER_SCHEME: &str = "kafka://";
+pub(crate) const CLUSTER_SCHEME: &str = "kafka://";
 /// The largest properties file that is read.
 pub(crate) const MAX_PROPERTIES_BYTES: u64 = 1024 * 1024;
 /// The reason why commands such as `clean` refuse a cluster.
@@ -90,7 +91,7 @@ pub(crate) fn not_a_source(path: &Path, reason: &str) -> LogError {
 
 pub(crate) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
     if files::attached::locate(path).is_some() && source.kind() == std::io::ErrorKind::NotFound {
-        let place = if archive::is_bucket(path) {
+        let place = if archive_paths::is_bucket(path) {
             "no object has this key or prefix"
         } else {
             "the archive has no such file"

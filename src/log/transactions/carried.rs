@@ -36,7 +36,10 @@ fn open_before(first: &Segment) -> Vec<OpenTxn> {
 ///
 /// # Errors
 /// If the log can't be read.
-pub fn open_at_end(partition: &Partition, budget: u64) -> Result<Option<TransactionOutcomes>, LogError> {
+pub(crate) fn open_at_end(
+    partition: &Partition,
+    budget: u64,
+) -> Result<Option<TransactionOutcomes>, LogError> {
     let segments = partition.segments()?;
     let Some(directory) = segments.last().and_then(|active| active.path.parent()) else { return Ok(None) };
     let end = partition.log_end()?;

@@ -20,12 +20,12 @@
 //! aborted.
 
 mod carried;
-pub mod events;
+pub(crate) mod events;
 mod indexed;
 mod labels;
 mod lost_markers;
-pub mod nearby;
-pub mod outcomes;
+pub(crate) mod nearby;
+pub(crate) mod outcomes;
 mod scanned;
 mod unlisted;
 
@@ -34,11 +34,11 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
-pub use carried::open_at_end;
+pub(crate) use carried::open_at_end;
 pub(crate) use indexed::{indexed, open_before_each};
 pub(crate) use labels::Labels;
 pub(crate) use lost_markers::{LostMarker, MarkerSearch};
-pub use outcomes::{Aborted, OpenTxn, TransactionOutcomes};
+pub(crate) use outcomes::{Aborted, OpenTxn, TransactionOutcomes};
 pub(crate) use scanned::lacks_indexes;
 pub(crate) use unlisted::{Finding, Unlisted};
 
@@ -51,12 +51,9 @@ use crate::log::transactions::outcomes::{FirstListing, LogCut};
 use crate::log::transactions::scanned::Scanned;
 use crate::units::{Offset, ProducerId};
 
-#[doc(hidden)]
-pub use {TransactionOutcomes as Decided, outcomes as decided};
-
 /// The transactions of one partition. They are updated as the log grows.
 #[derive(Debug, Default)]
-pub struct Transactions {
+pub(crate) struct Transactions {
     state: Mutex<ScanState>,
     assumed: OnceLock<Arc<TransactionOutcomes>>,
     /// The cut of a log that never grows, and the outcomes with it.
@@ -88,7 +85,7 @@ impl ScanState {
 
 impl Transactions {
     /// Whether the log was scanned before, so that the next scan is short.
-    pub fn is_known(&self) -> bool {
+    pub(crate) fn is_known(&self) -> bool {
         self.assumed.get().is_some() || self.state.lock().at.is_some()
     }
 
@@ -115,7 +112,7 @@ impl Transactions {
     ///
     /// # Errors
     /// If the log can't be read.
-    pub fn outcomes(
+    pub(crate) fn outcomes(
         &self,
         partition: &Partition,
         sidecars: Option<&Sidecars>,

@@ -33,7 +33,7 @@ const MIXED: &str = "the leader of a compacted partition has changed since some 
 
 /// The scans that began at the segments which were read last.
 #[derive(Debug)]
-pub struct NearbyTransactions {
+pub(crate) struct NearbyTransactions {
     scans: Mutex<(LruCache<SegmentUid, ScanState>, Confirmations)>,
     /// See [`Self::expired_below`]. It is outside the lock, since a scan may wait for a broker.
     expired_below: Arc<AtomicI64>,
@@ -65,19 +65,6 @@ impl NearbyTransactions {
     /// was read. It is at most the log start.
     pub(crate) fn expired_below(&self) -> Offset {
         Offset(self.expired_below.load(Ordering::Relaxed))
-    }
-
-    /// Returns outcomes that are right for the batches of `segment` below `last_stable`.
-    ///
-    /// # Errors
-    /// If the log can't be read, or if a transaction that has ended has no readable marker.
-    pub fn of(
-        &self,
-        partition: &Partition,
-        segment: &Segment,
-        last_stable: Offset,
-    ) -> Result<Arc<TransactionOutcomes>, LogError> {
-        self.outcomes(partition, segment, last_stable, None)
     }
 
     /// Like [`Self::of`], and saves the results for whole segments in the cache.

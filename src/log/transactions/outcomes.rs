@@ -10,9 +10,6 @@ use crate::log::segment::uid::SegmentUid;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, ProducerId, Timestamp};
 
-#[doc(hidden)]
-pub use TransactionOutcomes as Decided;
-
 /// An aborted transaction. Backups and splits have many, so its JSON is an array of the three numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "(ProducerId, Offset, Offset)", into = "(ProducerId, Offset, Offset)")]
@@ -94,7 +91,7 @@ impl LogCut {
 
 impl TransactionOutcomes {
     /// Creates a state with only these open transactions, for a log that begins at `floor`.
-    pub(in crate::log) fn with(open: impl Iterator<Item = OpenTxn>, floor: Offset) -> Self {
+    pub(crate) fn with(open: impl Iterator<Item = OpenTxn>, floor: Offset) -> Self {
         Self { open: open.map(|txn| (txn.producer, txn)).collect(), floor, ..Self::default() }
     }
 

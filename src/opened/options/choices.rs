@@ -182,9 +182,8 @@ impl CleanupPolicy {
         let words: Vec<&str> =
             list.split([',', ':']).map(str::trim).filter(|word| !word.is_empty()).collect();
         match *words {
-            [] | ["none"] => Some(Self::None),
-            ["delete"] => Some(Self::Delete),
-            ["compact"] => Some(Self::Compact),
+            [] => Some(Self::None),
+            [word] => Self::from_name(word),
             ["compact", "delete"] | ["delete", "compact"] => Some(Self::CompactAndDelete),
             _ => None,
         }

@@ -16,13 +16,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::archive::backup::scope::RunScope;
+use crate::archive::{self, ArchiveOptions};
 use crate::catalog::{Catalog, SourceOptions};
 use crate::client::{ClientOptions, Settings};
 use crate::format::batch::Limits;
 use crate::live::settings_with;
 use crate::log::LogError;
-use crate::log::archive::{self, ArchiveOptions};
-use crate::log::backup::scope::RunScope;
 use crate::log::keys::KeySpace;
 use crate::opened::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::opened::time_names::Clock;

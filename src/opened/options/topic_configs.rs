@@ -23,7 +23,7 @@ use crate::log::metadata::{Cluster, Layer, TopicInCluster};
 use crate::opened::options::config_value::{ConfigValue, NoValue};
 use crate::opened::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
 use crate::opened::options::{CleanupPolicy, CompressionType, Options, TimestampType};
-use crate::view::reports::configs::{ConfigRow, ConfigSource, TopicDetails};
+use crate::view::reports::configs::{ConfigRow, ConfigSource};
 use crate::write::append::config::LogConfig;
 use crate::write::upkeep::policy::Policy;
 
@@ -124,11 +124,6 @@ impl TopicConfigs {
     /// topicfs are included.
     pub const fn rows(&self) -> &BTreeMap<String, ConfigRow> {
         &self.rows
-    }
-
-    /// Returns the part that `info` shows.
-    pub const fn details(&self) -> TopicDetails<'_> {
-        TopicDetails { id: self.id, configs: &self.rows }
     }
 
     /// Returns where a config is set.

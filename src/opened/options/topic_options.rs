@@ -18,9 +18,6 @@ use crate::view::scope::Isolation;
 use crate::write::append::config::LogConfig;
 use crate::write::upkeep::policy::{Policy, Ratio};
 
-#[doc(hidden)]
-pub use crate::opened::views::OfTopic;
-
 /// Kafka's defaults.
 const LOG: LogConfig = LogConfig::KAFKAS;
 const POLICY: Policy = Policy::NONE;

@@ -54,9 +54,6 @@ impl<'a> Unpacking<'a> {
                 decoder.window_log_max(MAX_WINDOW_LOG)?;
                 Box::new(decoder)
             }
-            Packing::Encrypted => {
-                return Err(io::Error::new(io::ErrorKind::Unsupported, "the segment is encrypted"));
-            }
         };
         Ok(Self { decoder, input })
     }

@@ -7,6 +7,7 @@
 //! | `source_file` | a file of the source |
 //! | `stat` | the type, identity and size of such a file |
 //! | `attached` | the open tar files and buckets, whose members all these functions find too |
+//! | `archive_paths` | tells whether a path names a bucket or a tar file |
 //! | `horizon` | limits how far a bucket reads ahead for a thread |
 //! | [`pool`] | descriptors, bounded |
 //! | [`page_cache`] | the system's page cache, of which reading fills no more than a share |
@@ -28,6 +29,7 @@
 //! the members of archives.
 
 pub mod access;
+pub(crate) mod archive_paths;
 pub(crate) mod attached;
 pub(crate) mod decompress;
 pub mod disk;
@@ -59,12 +61,10 @@ use crate::format::names;
 pub(crate) use identity::Stat;
 pub use identity::{FileId, FileState, SegmentId, changed};
 pub use open_file::{OpenFile, ReadAt, read_full};
-#[doc(hidden)]
-pub use pool::FilePool;
 pub(crate) use read_dir::list;
 pub use read_dir::{Entry, read_dir};
 pub(crate) use source_file::open_with_stat;
-pub use source_file::{BYTES_READ, Sequential, SourceFile, head_of, open, open_with_metadata, read_small};
+pub use source_file::{BYTES_READ, SourceFile, head_of, open, open_with_metadata, read_small};
 pub(crate) use stat::{exists, is_dir, is_file, lstat, stat};
 
 /// The largest checkpoint or producer snapshot that is read. It has room for 200,000 partitions with the longest names, or for more

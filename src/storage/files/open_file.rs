@@ -60,12 +60,6 @@ pub trait OpenFile: ReadAt + Debug + Send + Sync {
     fn offsets(&self) -> Option<Range<Offset>> {
         None
     }
-
-    /// Returns the log start offset at which the segment was fetched, if retention had deleted some of its records by then.
-    /// Otherwise 0.
-    fn deleted_below(&self) -> Offset {
-        Offset(0)
-    }
 }
 
 impl<T: OpenFile + ?Sized> OpenFile for Arc<T> {
@@ -79,10 +73,6 @@ impl<T: OpenFile + ?Sized> OpenFile for Arc<T> {
 
     fn offsets(&self) -> Option<Range<Offset>> {
         (**self).offsets()
-    }
-
-    fn deleted_below(&self) -> Offset {
-        (**self).deleted_below()
     }
 }
 

@@ -118,28 +118,6 @@ impl OpenFile for SourceFile {
     }
 }
 
-/// Reads a file from start to end.
-#[derive(Debug)]
-pub struct Sequential<'a> {
-    file: &'a SourceFile,
-    at: u64,
-}
-
-impl<'a> Sequential<'a> {
-    /// Starts at the beginning.
-    pub const fn new(file: &'a SourceFile) -> Self {
-        Self { file, at: 0 }
-    }
-}
-
-impl io::Read for Sequential<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.file.read_at(buffer, self.at)?;
-        self.at += read as u64;
-        Ok(read)
-    }
-}
-
 /// Opens a regular file of the source, see `open_without_trace`.
 ///
 /// # Errors

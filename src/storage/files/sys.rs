@@ -7,9 +7,6 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-#[doc(hidden)]
-pub use crate::threads::sys::lower_io_priority;
-
 /// Returns the position of the first byte at or after `position` that is not in a hole. `None` if only a hole
 /// is left.
 ///

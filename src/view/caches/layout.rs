@@ -23,9 +23,6 @@ use crate::threads::progress;
 use crate::units::{Offset, Position, Timestamp};
 use crate::view::formats::format::Format;
 
-#[doc(hidden)]
-pub use OpenBlock as Building;
-
 /// The largest total weight of the batches in a block.
 ///
 /// A batch weighs as much as the keys and values of its records, plus [`RECORD_WEIGHT`] for each record, plus

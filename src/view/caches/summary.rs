@@ -23,9 +23,6 @@ use crate::format::record::Record;
 use crate::log::derived::producers::last_sequence;
 use crate::log::transactions::events::{TxnEvent, TxnEvents};
 
-#[doc(hidden)]
-pub use BatchCounts as Counted;
-
 const VERSION: i64 = 1;
 
 /// All codecs, in the order of Kafka's numbers for them.

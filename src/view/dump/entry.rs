@@ -24,9 +24,6 @@ use crate::view::dump::control::{self, ControlFault};
 use crate::view::dump::decoded;
 use crate::view::formats::json::push_integer;
 
-#[doc(hidden)]
-pub use {EntryInFile as Placed, EntryProblems as Observed, ShownParts as Shown};
-
 /// How much of each entry is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Level {

@@ -32,11 +32,9 @@ pub mod small;
 pub mod text_files;
 pub mod time_index;
 
-#[doc(hidden)]
-pub use crate::decode::{jackson as json, java};
-#[doc(hidden)]
-pub use output::DumpOutput as Dumped;
-pub use output::{DumpOutput, MARK, push_dumping};
+#[cfg(feature = "internals")]
+pub use output::MARK;
+pub use output::{DumpOutput, push_dumping};
 
 use std::io;
 

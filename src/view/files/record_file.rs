@@ -238,18 +238,6 @@ impl RecordFile {
         Progress { len, next_offsets: vec![next] }
     }
 
-    /// Counts the segments that would have to be fetched to measure the rest of the file.
-    ///
-    /// # Errors
-    /// If the partition can't be listed.
-    pub fn segments_to_fetch(&self) -> Result<usize, LogError> {
-        let segments = self.view.partition.segments()?;
-        let reached = self.parts.lock().last().map_or(self.start, |part| part.map.segment.base);
-        let rest = segments.iter().skip(Partition::floor(&segments, reached));
-        let rest = rest.take_while(|segment| self.end.is_none_or(|end| segment.base < end));
-        Ok(rest.filter(|segment| !segment.is_local()).count())
-    }
-
     /// Measures the segments of the file from the last to the first, while another thread begins with the first.
     ///
     /// # Errors

@@ -21,12 +21,9 @@ use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::Isolation;
 
-#[doc(hidden)]
-pub use FollowResult as Found;
-
 /// The state of one reader.
 #[derive(Debug)]
-pub struct Following {
+pub(crate) struct Following {
     isolation: Isolation,
     format: Format,
     filter: Filter,
@@ -58,7 +55,7 @@ struct Source {
 
 /// The result of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FollowResult {
+pub(crate) enum FollowResult {
     /// Records were returned.
     Some,
     /// None so far, but the search isn't finished.
@@ -69,13 +66,8 @@ pub enum FollowResult {
 
 impl Following {
     /// Follows records that pass `filter`. Partitions are added later.
-    pub fn new(isolation: Isolation, format: Format, filter: Filter) -> Self {
+    pub(crate) fn new(isolation: Isolation, format: Format, filter: Filter) -> Self {
         Self { isolation, format, filter, streams: Mutex::default() }
-    }
-
-    /// Adds a partition. Its records are returned from the offset `next` on.
-    pub fn add(&self, view: Arc<PartitionView>, next: Offset) {
-        self.add_watched(view, next, Vec::new());
     }
 
     /// Like [`Self::add`], for a partition that has new records only if `watched` counts a change.
@@ -88,7 +80,7 @@ impl Following {
     ///
     /// # Errors
     /// As for [`Follower::find_next`]. Records that were found before the error are returned first.
-    pub fn read(&self, len: usize, out: &mut Vec<u8>) -> Result<FollowResult, ViewError> {
+    pub(crate) fn read(&self, len: usize, out: &mut Vec<u8>) -> Result<FollowResult, ViewError> {
         let mut streams = self.streams.lock();
         let goal = out.len().saturating_add(len);
         let begun = out.len();
@@ -119,7 +111,7 @@ impl Following {
     }
 
     /// Whether a read would return records or an error at once.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         let mut streams = self.streams.lock();
         !streams.left.is_empty() || !matches!(streams.find(), Ok(FollowResult::Nothing))
     }

@@ -20,9 +20,6 @@ use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
-#[doc(hidden)]
-pub use SearchedKey as Wanted;
-
 /// How often a look-up starts again if segments or index files are deleted meanwhile.
 const ATTEMPTS: u32 = 4;
 
@@ -124,7 +121,7 @@ impl From<ViewError> for Failure {
 
 /// A range of offsets. Records outside it are ignored.
 #[derive(Debug, Clone, Copy)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     /// The first offset.
     pub start: Offset,
     /// The offset after the last one.
@@ -452,6 +449,6 @@ impl Snapshot {
 }
 
 /// Returns the hash by which the index finds a key.
-pub fn number(key: &[u8]) -> u64 {
+pub(crate) fn number(key: &[u8]) -> u64 {
     hash(key)
 }

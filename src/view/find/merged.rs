@@ -21,7 +21,7 @@ mod positions;
 mod reader;
 mod share;
 
-pub use share::Share;
+pub(crate) use share::Share;
 
 use std::collections::VecDeque;
 use std::io;
@@ -189,16 +189,6 @@ impl Merged {
             measured.next_offsets.extend(own.next_offsets);
         }
         std::cmp::max_by_key(self.positions.lock().progress(), measured, |progress| progress.len)
-    }
-
-    /// Counts the segments that would have to be fetched to measure a growing file, apart from the last one of each partition.
-    ///
-    /// # Errors
-    /// If a partition can't be listed.
-    pub fn segments_to_fetch(&self) -> Result<usize, LogError> {
-        let shares = self.shares();
-        let files = shares.iter().filter_map(|share| share.growing.as_ref());
-        files.map(|file| Ok(file.segments_to_fetch()?.saturating_sub(1))).sum()
     }
 
     /// Appends up to `len` bytes at position `at` to `out`. Fewer only at the end of the file or before

@@ -162,11 +162,6 @@ struct BatchMember {
     transactional: bool,
 }
 
-/// Renders `record`, which belongs to the batch at `place`.
-pub fn render(renderer: &Renderer, record: &Record<'_>, place: &RecordPlace<'_>) -> Vec<u8> {
-    render_labelled(renderer, record, place, None)
-}
-
 /// Like [`render`], and says if the record's transaction is aborted or open.
 pub(crate) fn render_labelled(
     renderer: &Renderer,

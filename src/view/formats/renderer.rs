@@ -131,7 +131,6 @@ impl Renderer {
     }
 
     /// Decodes keys and values with `decoder`: always in `.jsonl`, and in text formats if the encoding asks for it.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_decoder(self, decoder: Arc<dyn RecordDecoder>) -> Self {
         Self {
@@ -223,11 +222,6 @@ impl Renderer {
             .print_timestamp_with_offset(&time, offset, &mut text)
             .ok()
             .map(|()| text)
-    }
-
-    /// Returns a fingerprint for each format. Renderers with the same fingerprint and the same schemas produce the same bytes.
-    pub fn fingerprints(&self) -> Vec<(Format, u32)> {
-        self.formats.iter().map(|format| (format, self.fingerprint(format))).collect()
     }
 
     /// Like [`Self::fingerprints`], with the formats of `@decoded`.

@@ -56,23 +56,6 @@ impl Problems {
         self.found.lock().kept.is_empty()
     }
 
-    /// Adds a batch whose records can't be read.
-    pub fn note_records(
-        &self,
-        segment: &Segment,
-        position: Position,
-        len: u64,
-        expected: Offset,
-        error: BatchError,
-    ) {
-        self.note(&of_records(segment, position, len, expected, error));
-    }
-
-    /// Adds unreadable messages of a compressed set in which others can be read.
-    pub fn note_messages(&self, segment: &Segment, position: Position, len: u64, bad: &BadMessages) {
-        self.note(&of_messages(segment, position, len, bad));
-    }
-
     /// Notes offsets that were not searched for late records of a period.
     pub(in crate::view) fn note_unsearched(
         &self,

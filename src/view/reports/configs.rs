@@ -29,7 +29,7 @@ pub struct ConfigRow {
 
 /// Details of a topic that `info` shows besides its partitions.
 #[derive(Debug, Clone, Copy)]
-pub struct TopicDetails<'a> {
+pub(crate) struct TopicDetails<'a> {
     /// The topic id from the cluster's metadata.
     pub id: Option<Uuid>,
     /// The configs by name.

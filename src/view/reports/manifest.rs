@@ -5,7 +5,7 @@
 //! | 1 | `sha256` | the SHA-256 checksum |
 //! | 2 | `size` | the size in bytes |
 //! | 3 | `mtime` | the modification time in UTC, with nanoseconds |
-//! | 4 | `kind`, `state` | the kind of file, one of [`FileKind::WORDS`], with `.deleted`, `.cleaned` or `.swap` if its name ends so |
+//! | 4 | `kind`, `state` | the kind of file, see [`FileKind`], with `.deleted`, `.cleaned` or `.swap` if its name ends so |
 //! | 5, 6 | `first_offset`, `last_offset` | the first and the last offset of a segment |
 //! | 7, 8 | `first_timestamp`, `max_timestamp` | the timestamp of the first record, and the largest one. In UTC; in JSON, milliseconds |
 //! | 9 | `records`, `control_records` | the number of records, and of control records if there are any: `58+2` |

@@ -10,10 +10,10 @@
 //! | [`manifest`] | one line for each file of a source |
 
 pub(crate) mod brokers;
-pub mod configs;
-pub mod coordinators;
-pub mod info;
-pub mod manifest;
-pub mod overview;
-pub mod problems;
+pub(crate) mod configs;
+pub(crate) mod coordinators;
+pub(crate) mod info;
+pub(crate) mod manifest;
+pub(crate) mod overview;
+pub(crate) mod problems;
 mod suspects;

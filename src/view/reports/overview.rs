@@ -22,7 +22,7 @@ use crate::view::scope::Scope;
 
 /// The values for one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct PartitionRow {
+pub(crate) struct PartitionRow {
     pub(crate) partition: i32,
     /// The directory name in the mount, such as `0` or `0.delete`.
     label: String,
@@ -51,7 +51,7 @@ struct TopicInfo<'a> {
 
 impl PartitionRow {
     /// Returns a row for a partition that doesn't answer.
-    pub fn unknown(partition: &Partition) -> Self {
+    pub(crate) fn unknown(partition: &Partition) -> Self {
         Self {
             partition: partition.name.partition,
             label: partition.label.clone(),
@@ -65,7 +65,7 @@ impl PartitionRow {
     }
 
     /// Summarises `partition`. Values that can't be read are unknown.
-    pub fn of(partition: &Partition, scope: Scope) -> Self {
+    pub(crate) fn of(partition: &Partition, scope: Scope) -> Self {
         // Listing the segments would wait the full time limit for a broker that is down.
         let answers = !partition.makes_segments() || partition.known_end().is_some();
         let (summary, unreadable) = match answers.then(|| QuickSummary::of(partition)) {
@@ -89,13 +89,13 @@ impl PartitionRow {
     }
 
     /// Also counts the records, if that needs no measuring.
-    pub fn counted(view: &Arc<PartitionView>) -> Self {
+    pub(crate) fn counted(view: &Arc<PartitionView>) -> Self {
         let records = info::known_records(&Snapshot::new(view.clone())).ok().flatten();
         Self { records, ..Self::of(&view.partition, view.scope) }
     }
 
     /// Appends a line of `topics.jsonl`. An unknown value is null.
-    pub fn push_json(&self, topic: &str, out: &mut String) {
+    pub(crate) fn push_json(&self, topic: &str, out: &mut String) {
         let Self { partition, ref label, start_offset, end_offset, bytes, last_timestamp, .. } = *self;
         let unreadable = self.unreadable.as_deref();
         let line = TopicLine {
@@ -113,7 +113,7 @@ impl PartitionRow {
     }
 
     /// Appends a line of `topics.tsv`.
-    pub fn push_line(&self, topic: &str, out: &mut String) {
+    pub(crate) fn push_line(&self, topic: &str, out: &mut String) {
         let Self { label, start_offset, end_offset, bytes, last_timestamp, .. } = self;
         let (start, end, bytes) = (shown(*start_offset), shown(*end_offset), shown(*bytes));
         let topic = Printable(topic);
@@ -144,7 +144,7 @@ fn time(ms: Option<i64>) -> String {
 }
 
 /// Renders a topic's `info.json`.
-pub fn topic_json(
+pub(crate) fn topic_json(
     topic: &str,
     details: &TopicDetails<'_>,
     partitions: &[&Partition],
@@ -159,7 +159,7 @@ pub fn topic_json(
 }
 
 /// Renders a topic's `info`.
-pub fn topic_text(
+pub(crate) fn topic_text(
     topic: &str,
     details: &TopicDetails<'_>,
     partitions: &[&Partition],

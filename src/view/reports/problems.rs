@@ -15,7 +15,7 @@ use crate::view::scope::CHEAP_BYTES;
 
 /// Returns the problems that are known without reading the log: damage that was found earlier, and problems of the
 /// small files.
-pub fn known(view: &PartitionView) -> Vec<Problem> {
+pub(crate) fn known(view: &PartitionView) -> Vec<Problem> {
     let mut known = [view.partition.notes(), view.problems.met()].concat();
     if let Some(directory) = view.partition.origin.directory() {
         known.extend(verify::cheap_checks(directory));
@@ -49,7 +49,7 @@ fn lost_ends(partition: &Partition) -> Result<Vec<Problem>, LogError> {
 
 /// Reads the log as far as that is cheap, and returns all known problems. If a part of the log was not read, a line
 /// says so.
-pub fn of_partition(view: &Arc<PartitionView>) -> Vec<Problem> {
+pub(crate) fn of_partition(view: &Arc<PartitionView>) -> Vec<Problem> {
     let source = view.partition.origin.path();
     let unread = match info::read_to(&Snapshot::new(view.clone())) {
         Ok(None) | Err(LogError::Stale { .. }) => None,

@@ -533,11 +533,6 @@ impl Appending<'_> {
         self.state.end
     }
 
-    /// How many of the records are in the log. If adding a record fails, the ones before it may still be there.
-    pub const fn appended(&self) -> u64 {
-        self.appended
-    }
-
     /// Appends the last batch, and flushes if that is due by `flush.messages`. Returns how many records are in the log, and any error.
     pub fn finish(mut self) -> (u64, Result<(), AppendError>) {
         let result = self.append();

@@ -31,9 +31,6 @@ use crate::write::upkeep::removal::Due;
 
 pub use crate::write::append::recovery::OpenError;
 
-#[doc(hidden)]
-pub use {PartitionPlan as Recovered, plan_recovery as survey, recovery_input_in as known_in};
-
 /// A data directory whose lock we hold.
 #[derive(Debug)]
 pub struct OwnedDirectory {

@@ -146,11 +146,6 @@ impl PartitionProducer {
         }
     }
 
-    /// The partition's topic and number.
-    pub const fn name(&self) -> &TopicPartition {
-        &self.name
-    }
-
     /// The partition's name in messages.
     pub fn path(&self) -> &Path {
         &self.path
@@ -260,11 +255,6 @@ impl Producing<'_> {
             return Ok(());
         }
         Err(AppendError::TooLarge { limit })
-    }
-
-    /// How many of the records are in the log. If adding a record fails, the ones before it may still be there.
-    pub const fn appended(&self) -> u64 {
-        self.appended
     }
 
     /// Appends the last batch. Returns how many records are in the log, and any error.

@@ -70,14 +70,6 @@ impl RemoteCluster {
         Ok(TopicLog::in_cluster(producer, self.cluster.clone(), topic, config))
     }
 
-    /// Whether the cluster has this partition.
-    ///
-    /// # Errors
-    /// If the cluster doesn't answer.
-    pub fn has(&self, name: &TopicPartition) -> Result<bool, ClientError> {
-        Ok(self.cluster.metadata()?.partition(name).is_some())
-    }
-
     /// Creates a topic, with as many partitions and replicas as the brokers' configuration says. Returns when its first
     /// partition has a leader.
     ///

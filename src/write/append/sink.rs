@@ -21,7 +21,6 @@ pub enum Sink {
     /// A broker writes them.
     Cluster(Arc<PartitionProducer>),
     /// Each record goes to the partition of its key.
-    #[doc(hidden)]
     Topic(Arc<TopicSink>),
 }
 
@@ -33,7 +32,6 @@ pub enum SinkAppending<'a> {
     /// Sends to a broker.
     Cluster(Producing<'a>),
     /// Collects records for several partitions.
-    #[doc(hidden)]
     Topic(Box<TopicAppending<'a>>),
 }
 
@@ -143,6 +141,7 @@ impl SinkAppending<'_> {
     ///
     /// # Errors
     /// If the record can't be added, or if the records before it can't be appended.
+    #[cfg(feature = "internals")]
     pub fn push(&mut self, record: &NewRecord<'_>) -> Result<(), AppendError> {
         self.push_from(record, Origin::default())
     }
@@ -165,15 +164,6 @@ impl SinkAppending<'_> {
     pub fn use_reserved(&mut self, held: u64) {
         if let Self::Log(appending) = self {
             appending.use_reserved(held);
-        }
-    }
-
-    /// How many of the records are in the log. If adding a record fails, the ones before it may still be there.
-    pub const fn appended(&self) -> u64 {
-        match self {
-            Self::Log(appending) => appending.appended(),
-            Self::Cluster(producing) => producing.appended(),
-            Self::Topic(_) => 0,
         }
     }
 

@@ -94,6 +94,7 @@ impl OwnedDirectory {
     ///
     /// # Errors
     /// If a file can't be written; `AlreadyExists` if the partition is there.
+    #[cfg(feature = "internals")]
     pub fn create_partition(&self, name: &TopicPartition, topic_id: Uuid) -> Result<PathBuf, LogError> {
         self.create_partition_with(name, topic_id, None)
     }

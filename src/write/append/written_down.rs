@@ -13,9 +13,6 @@ use crate::storage::files::disk::{self, Disk};
 use crate::units::{Offset, TopicPartition};
 use crate::write::append::bounds::Bounds;
 
-#[doc(hidden)]
-pub use Checkpoints as WrittenDown;
-
 /// The broker epoch in a clean-shutdown mark that has none.
 const UNKNOWN_EPOCH: i64 = -1;
 

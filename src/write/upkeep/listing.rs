@@ -14,9 +14,6 @@ use crate::log::segment::time_hint::entry;
 use crate::storage::files::{self, SourceFile};
 use crate::units::{Offset, Position, Timestamp};
 
-#[doc(hidden)]
-pub use LargestTimestamp as Largest;
-
 /// A segment, as seen in its directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedSegment {

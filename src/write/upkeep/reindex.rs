@@ -36,9 +36,6 @@ use crate::write::append::recovery::files::is_swap;
 use crate::write::append::recovery::{RecoveryError, loadable_segments};
 use crate::write::append::replay::Replay;
 
-#[doc(hidden)]
-pub use {Output as To, RebuiltFile as Made};
-
 /// Topic configurations that affect indexes.
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {

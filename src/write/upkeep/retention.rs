@@ -9,9 +9,6 @@ use crate::units::{Offset, Timestamp};
 use crate::write::upkeep::listing::{LargestTimestamp, ListedSegment};
 use crate::write::upkeep::policy::Policy;
 
-#[doc(hidden)]
-pub use StayReason as Stay;
-
 /// The state of a log that retention looks at.
 #[derive(Debug, Clone, Copy)]
 pub struct Log<'a> {

@@ -16,9 +16,6 @@ use crate::write::upkeep::policy::Policy;
 use crate::write::upkeep::removal;
 use crate::write::upkeep::survey::Survey;
 
-#[doc(hidden)]
-pub use RetentionResult as Retained;
-
 /// A partition, and how it is to be maintained.
 #[derive(Debug, Clone, Copy)]
 pub struct Job<'a> {

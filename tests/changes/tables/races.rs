@@ -6,11 +6,11 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use topicfs::fs::attributes::caching::ReadMode;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::node::{Node, ROOT_INO};
-use topicfs::log::append::lock::DirectoryLock;
-use topicfs::view::scope::{CHEAP_BYTES, Effort, Isolation};
+use topicfs::internals::fs::attributes::caching::ReadMode;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::node::{Node, ROOT_INO};
+use topicfs::internals::view::scope::{CHEAP_BYTES, Effort, Isolation};
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 use super::broker::{HIGH_WATERMARKS, write_checkpoint};
 use super::replicated::WaitingCat;

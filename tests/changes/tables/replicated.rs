@@ -7,8 +7,8 @@ use std::process::{ChildStderr, Stdio};
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::{Mode, OFlags};
-use topicfs::log::append::lock::DirectoryLock;
-use topicfs::view::scope::CHEAP_BYTES;
+use topicfs::internals::view::scope::CHEAP_BYTES;
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 use super::DOUBT;
 use super::broker::{CLEANER_OFFSETS, HIGH_WATERMARKS, write_checkpoint};

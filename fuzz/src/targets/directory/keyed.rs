@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::names::key_names;
-use topicfs::view::formats::format::Formats;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::fs::names::key_names;
+use topicfs::internals::view::formats::format::Formats;
 
 use super::shown::{Shown, names, read};
 use crate::oracle::Plain;

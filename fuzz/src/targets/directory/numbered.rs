@@ -1,6 +1,6 @@
 //! Checks `by-offset/`: single records and ranges must contain the same lines as the whole log.
 
-use topicfs::fs::mounted::Fs;
+use topicfs::internals::fs::mounted::Fs;
 
 use super::shown::{Shown, names, read};
 use crate::damage::Numbers;

@@ -3,10 +3,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
-use topicfs::fs::error::FsError;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::UpTo;
-use topicfs::view::scope::Effort;
+use topicfs::internals::fs::error::FsError;
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::opened::options::UpTo;
+use topicfs::internals::view::scope::Effort;
 
 use super::{Sound, TAIL};
 use crate::archive::Archive;

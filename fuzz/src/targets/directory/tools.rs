@@ -4,13 +4,13 @@ use std::collections::HashSet;
 use std::sync::LazyLock;
 
 use tempfile::TempDir;
-use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{From, Options};
-use topicfs::log::catalog::{Catalog, SourceOptions};
-use topicfs::log::problem::{Kind, Problem, Severity};
-use topicfs::log::salvage::{self, copy, plan};
-use topicfs::log::verify::Plan;
+use topicfs::internals::catalog::{Catalog, SourceOptions};
+use topicfs::internals::fs::mounted::Fs;
+use topicfs::internals::inspect::salvage::{self, copy, plan};
+use topicfs::internals::inspect::verify::Plan;
+use topicfs::internals::log::problem::{Kind, Problem, Severity};
+use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{From, Options};
 
 use crate::LIMITS;
 use crate::archive::Archive;
@@ -70,7 +70,10 @@ fn check_dumps(fs: &Fs, archive: &Archive) {
         let path = format!("t/0/dump/{name}");
         let text = read(fs, &path);
         let node = fs.resolve(&path).expect("it is listed");
-        let size = fs.attributes(0, &node, topicfs::view::scope::Effort::All).expect("it has a size").size;
+        let size = fs
+            .attributes(0, &node, topicfs::internals::view::scope::Effort::All)
+            .expect("it has a size")
+            .size;
         assert_eq!(size, text.len() as u64, "{path} of {} files", archive.files.len());
         assert!(text == read(fs, &path), "{path}: not the same again");
     }

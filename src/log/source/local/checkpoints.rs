@@ -19,7 +19,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 pub type Offsets = HashMap<TopicPartition, Offset>;
 
 /// The checkpoints of a data directory.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Checkpoints {
     /// `None` if the partition lies in no data directory.
@@ -51,6 +50,11 @@ struct CachedOffsets {
 }
 
 impl Checkpoints {
+    /// Returns the checkpoints of a partition that has no other than the cleaner's.
+    pub(crate) fn of_cleaner(cleaner: Option<CheckpointFile>) -> Self {
+        Self { cleaner, ..Self::default() }
+    }
+
     /// Returns the checkpoints in `directory` for which `is_wanted` is true.
     pub(super) fn of(directory: &Path, is_wanted: impl Fn(&Path) -> bool) -> Self {
         let checkpoint = |name| {

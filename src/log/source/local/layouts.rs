@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use crate::format::names::{self, PartitionDir};
 use crate::log::LogError;
-use crate::log::archive;
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::archived::ArchivedName;
 use crate::log::source::local::{redpanda, tiered};
 use crate::log::source::spec::{not_a_source, not_openable};
+use crate::storage::files::archive_paths;
 use crate::storage::files::{self, name_of};
 
 /// How many names are shown of the tar files in a prefix.
@@ -83,7 +83,8 @@ fn refusal(files: &[PathBuf]) -> String {
             file.display()
         );
     }
-    let tars = files.iter().filter(|file| archive::is_called_tar(file) && archive::is_bucket(file));
+    let tars =
+        files.iter().filter(|file| archive_paths::is_called_tar(file) && archive_paths::is_bucket(file));
     let tars: Vec<_> = tars.take(MOST_SHOWN).map(|tar| tar.display().to_string()).collect();
     match files.first() {
         _ if !tars.is_empty() => {

@@ -21,7 +21,7 @@ pub(crate) mod directory;
 pub(crate) mod layouts;
 mod redpanda;
 pub(crate) mod roots;
-pub(in crate::log) mod segments;
+pub(crate) mod segments;
 mod swaps;
 pub mod tiered;
 pub(in crate::log) mod uploads;
@@ -106,7 +106,7 @@ impl LocalSource {
     }
 
     /// Says why a compressed segment could not be read to its end.
-    pub(in crate::log) fn problem_of_unpacking(&self, segment: &SegmentInfo) -> Option<Problem> {
+    pub(crate) fn problem_of_unpacking(&self, segment: &SegmentInfo) -> Option<Problem> {
         Some(Problem::of_file(&segment.path, Kind::Packed, self.pool.unpacked.problem(segment.id)?))
     }
 

@@ -14,9 +14,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crate::format::names::{self, Kind, PartitionDir, RemoteIndexFile, SegmentFile};
+use crate::format::names::{BACKUP_DATA, BACKUP_RUNS};
 use crate::log::LogError;
-use crate::log::archive;
-use crate::log::backup::names::{DATA, RUNS};
 use crate::log::batches::heads::{self, HEAD_LEN, looks_like_text};
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::archived::ArchivedName;
@@ -24,6 +23,7 @@ use crate::log::source::local::checkpoints::Checkpoints;
 use crate::log::source::local::{redpanda, tiered};
 use crate::log::source::spec::{SourceOptions, expand, not_a_source, not_openable, split_spec};
 use crate::log::source::{Origin, PartitionInfo};
+use crate::storage::files::archive_paths;
 use crate::storage::files::unpacked;
 use crate::storage::files::{self, FileId, attached, real};
 use crate::units::TopicPartition;
@@ -92,10 +92,10 @@ pub fn data_directories(spec: &str) -> Result<Vec<PathBuf>, LogError> {
     let mut paths = Vec::new();
     split_spec(spec).iter().try_for_each(|part| expand(part, &mut paths))?;
     for path in &paths {
-        if archive::is_bucket(path) || archive::names_tar(path) {
+        if archive_paths::is_bucket(path) || archive_paths::names_tar(path) {
             let reason =
                 "buckets and tar files can only be read. `topicfs salvage` copies one into a data directory";
-            return Err(not_a_source(archive::shown(path), reason));
+            return Err(not_a_source(archive_paths::shown(path), reason));
         }
         if files::real(path).ancestors().any(|above| above.join(names::BACKUP_MARK).exists()) {
             return Err(not_a_source(path, "this is a backup, which only `topicfs backup` writes to"));
@@ -189,7 +189,7 @@ impl Listing {
         }
         let reason = if redpanda::has_segments(path) {
             redpanda::REFUSAL
-        } else if [RUNS, DATA].iter().all(|name| path.join(name).is_dir()) {
+        } else if [BACKUP_RUNS, BACKUP_DATA].iter().all(|name| path.join(name).is_dir()) {
             "is not a Kafka data directory. If it is a backup, its file TOPICFS-BACKUP is missing: create an empty one"
         } else if self.cached_indexes > 0 {
             "holds a broker's copies of the indexes of tiered segments: pass the remote storage that has the segments as SOURCE"

@@ -2,7 +2,7 @@
 //!
 //! While an archive is attached, the functions of [`files`](super) find `backup.tar/data/orders-0` or
 //! `s3://bucket/data/orders-0` in it. So all code that reads Kafka's files works on archives too, and messages name a file
-//! in a way that commands accept. [`archive`](crate::log::archive) opens archives, `tree` has their members,
+//! in a way that commands accept. [`archive`](crate::archive) opens archives, `tree` has their members,
 //! and `stored` describes a file for another process.
 //!
 //! The table belongs to the process, because the public types name files by their paths alone. An archive leaves the table when its

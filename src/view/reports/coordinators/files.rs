@@ -63,7 +63,7 @@ struct GroupInfo<'a> {
 }
 
 /// Renders `groups.tsv`.
-pub fn groups_tsv(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
+pub(crate) fn groups_tsv(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
     let mut out = Vec::new();
     for lag in groups {
         let counts = (lag.group.member_count(), lag.topics());
@@ -74,7 +74,7 @@ pub fn groups_tsv(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
 }
 
 /// Renders the `groups.tsv` of a topic.
-pub fn topic_groups_tsv(topic: &str, groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
+pub(crate) fn topic_groups_tsv(topic: &str, groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
     let mut out = Vec::new();
     for lag in groups {
         let Some(own) = lag.of_topic(topic) else { continue };
@@ -112,7 +112,7 @@ fn push_group(
 }
 
 /// Renders `groups.jsonl`.
-pub fn groups_jsonl(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
+pub(crate) fn groups_jsonl(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
     let mut out = Vec::new();
     for lag in groups {
         let line = GroupLine {
@@ -161,7 +161,7 @@ pub(crate) fn push_json_line(line: &impl Serialize, out: &mut Vec<u8>) {
 }
 
 /// Renders the `offsets.tsv` of a group.
-pub fn offsets_tsv(lag: &GroupLag) -> Vec<u8> {
+pub(crate) fn offsets_tsv(lag: &GroupLag) -> Vec<u8> {
     let mut partitions: Vec<&GroupPartition> = lag.partitions.iter().collect();
     partitions.sort_by_key(|partition| (&partition.topic, partition.partition));
     let mut out = Vec::new();
@@ -187,7 +187,7 @@ pub fn offsets_tsv(lag: &GroupLag) -> Vec<u8> {
 }
 
 /// Renders the `members.tsv` of a group.
-pub fn members_tsv(lag: &GroupLag) -> Vec<u8> {
+pub(crate) fn members_tsv(lag: &GroupLag) -> Vec<u8> {
     let mut assigned: BTreeMap<&String, BTreeMap<&str, BTreeSet<PartitionId>>> = BTreeMap::new();
     for partition in &lag.partitions {
         if let Some(member) = &partition.member {
@@ -216,7 +216,7 @@ pub fn members_tsv(lag: &GroupLag) -> Vec<u8> {
 }
 
 /// Renders the `info.json` of a group.
-pub fn info_json(lag: &GroupLag) -> Vec<u8> {
+pub(crate) fn info_json(lag: &GroupLag) -> Vec<u8> {
     let group = &lag.group;
     let info = GroupInfo {
         group: &group.name,

@@ -154,7 +154,7 @@ impl GroupLag {
 
 /// Returns the lag of these partitions; `None` if there are none, or if one lag is unknown. A negative lag is unknown, since this copy of
 /// the log ends too early. So is that of a partition without a commit, unless its log is empty.
-pub fn total_lag<'a>(partitions: impl Iterator<Item = &'a GroupPartition>) -> Option<i64> {
+pub(crate) fn total_lag<'a>(partitions: impl Iterator<Item = &'a GroupPartition>) -> Option<i64> {
     let mut partitions = partitions.peekable();
     partitions.peek()?;
     partitions.try_fold(0_i64, |sum, GroupPartition { lag, ends, .. }| {
@@ -164,7 +164,7 @@ pub fn total_lag<'a>(partitions: impl Iterator<Item = &'a GroupPartition>) -> Op
 }
 
 /// Returns the time of the last commit in milliseconds.
-pub fn last_commit<'a>(partitions: impl Iterator<Item = &'a GroupPartition>) -> Option<i64> {
+pub(crate) fn last_commit<'a>(partitions: impl Iterator<Item = &'a GroupPartition>) -> Option<i64> {
     partitions.filter_map(|partition| partition.committed.as_ref()?.time).max()
 }
 
@@ -218,7 +218,7 @@ fn assigned(
 }
 
 /// Returns the name of an assigned topic, or its id if the name is unknown.
-pub fn topic_name(topic: &AssignedTopic, context: &GroupContext<'_>) -> String {
+pub(crate) fn topic_name(topic: &AssignedTopic, context: &GroupContext<'_>) -> String {
     match topic {
         AssignedTopic::Name(name) | AssignedTopic::Subtopology(name) => name.clone(),
         AssignedTopic::Id(id) => (context.topic_name)(*id).unwrap_or_else(|| id.to_string()),

@@ -10,12 +10,12 @@
 //!
 //! Files have no header lines. An unknown value is `-`, and null in JSON.
 
-pub mod files;
+pub(crate) mod files;
 pub(crate) mod history;
-pub mod lag;
+pub(crate) mod lag;
 pub(crate) mod standing;
-pub mod table;
-pub mod transactions;
+pub(crate) mod table;
+pub(crate) mod transactions;
 
 use crate::catalog::coordinators::spread::Spread;
 use crate::units::PartitionId;
@@ -58,7 +58,7 @@ fn push_gaps(names: &str, topic: &str, spread: &Spread, out: &mut Vec<u8>) {
 
 /// Returns a sentence for each reason why some names may be missing or outdated; none if all partitions of `topic` can
 /// be read.
-pub fn gaps(names: &str, topic: &str, spread: &Spread) -> Vec<String> {
+pub(crate) fn gaps(names: &str, topic: &str, spread: &Spread) -> Vec<String> {
     let missing = match spread.count {
         Some(_) if spread.missing.is_empty() => None,
         Some(count) => Some(format!(

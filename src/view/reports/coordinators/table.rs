@@ -10,7 +10,7 @@ const WIDTH: usize = 15;
 
 /// Renders the table of one group. Like in Kafka, it begins with an empty line. A group without partitions has no
 /// table.
-pub fn render(lag: &GroupLag) -> String {
+pub(crate) fn render(lag: &GroupLag) -> String {
     if lag.partitions.is_empty() {
         return String::new();
     }

@@ -13,7 +13,7 @@ use crate::view::reports::coordinators::{push_gaps, push_number, push_text, push
 
 /// An open transaction in a partition, for which no known coordinator will write a marker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Orphan {
+pub(crate) struct Orphan {
     /// The partition with the open transaction.
     pub partition: TopicPartition,
     /// The transaction as the partition's log describes it.
@@ -26,7 +26,7 @@ pub struct Orphan {
 }
 
 /// Renders the file for the time `now`. The partitions in `not_searched` may have more open transactions.
-pub fn render(
+pub(crate) fn render(
     known: &[TransactionalId],
     orphans: &[Orphan],
     spread: &Spread,
@@ -88,7 +88,7 @@ fn push_not_searched(partitions: &[TopicPartition], out: &mut Vec<u8>) {
 }
 
 /// Returns the command that ends a hanging transaction. The user has to replace `HOST:PORT`.
-pub fn abort_command(partition: &TopicPartition, open: &OpenTxn) -> String {
+pub(crate) fn abort_command(partition: &TopicPartition, open: &OpenTxn) -> String {
     let TopicPartition { topic, partition } = partition;
     format!(
         "kafka-transactions.sh --bootstrap-server HOST:PORT abort --topic {topic} --partition {partition} --start-offset {}",

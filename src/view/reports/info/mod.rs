@@ -145,7 +145,7 @@ struct Producer {
 }
 
 /// Returns the transactional id of a producer. Called only for open transactions.
-pub type TransactionalIds<'a> = &'a dyn Fn(ProducerId) -> Option<String>;
+pub(crate) type TransactionalIds<'a> = &'a dyn Fn(ProducerId) -> Option<String>;
 
 /// The open transactions of a log that is too large to be read for them.
 pub(crate) enum OpenElsewhere {
@@ -154,19 +154,6 @@ pub(crate) enum OpenElsewhere {
     /// The coordinators have these ids open in the partition. They don't know hanging transactions.
     Named(Vec<String>),
     Unknown,
-}
-
-/// Renders the summary as text or JSON.
-///
-/// # Errors
-/// If the log can't be read.
-pub fn render(
-    snapshot: &Snapshot,
-    topic: &TopicDetails<'_>,
-    ids: TransactionalIds<'_>,
-    json: bool,
-) -> Result<Vec<u8>, LogError> {
-    render_asking(snapshot, topic, (ids, &|| OpenElsewhere::Unknown), json)
 }
 
 /// Like [`render`]. Calls `elsewhere` if the log may have open transactions, and doesn't show them cheaply.

@@ -48,9 +48,6 @@ use crate::write::append::replay::Replay;
 use crate::write::append::resume::resume;
 use files::Files;
 
-#[doc(hidden)]
-pub use {LostBatches as Lost, RecoveryInput as Known};
-
 /// The offsets and settings that the recovery of a partition needs.
 #[derive(Debug, Clone, Copy)]
 pub struct RecoveryInput {

@@ -14,7 +14,7 @@ use crate::write::upkeep::listing::ListedSegment;
 use crate::write::upkeep::policy::Policy;
 
 /// `producer.id.expiration.ms`
-pub const PRODUCER_EXPIRATION_MS: i64 = 24 * 60 * 60 * 1000;
+pub(super) const PRODUCER_EXPIRATION_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// One log, and how to compact it.
 #[derive(Debug)]

@@ -33,9 +33,7 @@ mod survivors;
 mod swap;
 mod writer;
 
-pub use job::{
-    Callbacks, Compacted, Compaction, CompactionError, PRODUCER_EXPIRATION_MS, RoundCounts, Settings,
-};
+pub use job::{Callbacks, Compacted, Compaction, CompactionError, RoundCounts, Settings};
 
 use crate::format::names::FileType;
 use crate::log::segment::beside::live_path;
@@ -45,9 +43,6 @@ use groups::{IndexSizes, SizeLimits, groups};
 use offset_map::OffsetMap;
 use range::Cleanable;
 use round::Round;
-
-#[doc(hidden)]
-pub use Callbacks as Watcher;
 
 /// `log.cleaner.dedupe.buffer.size`
 pub const DEFAULT_MAP_BYTES: usize = 128 * 1024 * 1024;

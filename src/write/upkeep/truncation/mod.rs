@@ -38,9 +38,6 @@ use crate::write::append::recovery::files::segments_of;
 use crate::write::append::recovery::{Plan, RecoveryInput};
 use crate::write::append::replay::{Replay, state_at};
 
-#[doc(hidden)]
-pub use RemovedBatches as Gone;
-
 /// A plan to cut a partition's log.
 #[derive(Debug)]
 pub struct Truncation {

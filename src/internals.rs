@@ -1,0 +1,76 @@
+//! The door through which this repository's tests, fuzz targets and benchmarks reach the layers.
+//!
+//! Nothing here is promised to other programs. An item has the same path below this module as below the crate.
+//! CI also checks the library without this module, so that the compiler reports code that only tests call.
+
+pub mod catalog {
+    pub use crate::catalog::{Catalog, SourceOptions, coordinators};
+}
+
+pub mod client {
+    pub use crate::client::{
+        At, Broker, Cluster, Config, ConfigSource, ErrorKind, FetchOptions, Fetched, Isolation, Partial,
+        Settings,
+    };
+}
+
+pub mod cli {
+    pub use crate::cli::args;
+}
+
+pub mod config {
+    pub use crate::config::{Caller, Config};
+}
+
+pub mod decode {
+    pub use crate::decode::{AvroJson, Decoded, IdKind, Part, RecordDecoder, SchemaId, Schemas, trial};
+}
+
+pub mod format {
+    pub use crate::format::{
+        batch, batch_builder, checkpoint, compression, control, index, metadata_record, names,
+        partition_metadata, properties, record, schema, snapshot, uuid,
+    };
+}
+
+pub mod fs {
+    pub use crate::fs::{attributes, error, mounted, names, open_files};
+}
+
+pub mod input {
+    pub use crate::input::{LineFormat, assembler, parse, writer};
+}
+
+pub mod inspect {
+    pub use crate::inspect::{salvage, verify};
+}
+
+pub mod log {
+    pub use crate::log::{
+        LogError, batches, derived, metadata, partition, problem, segment, sidecar, source,
+    };
+}
+
+pub mod mount {
+    pub use crate::mount::sys;
+}
+
+pub mod opened {
+    pub use crate::opened::options;
+}
+
+pub mod storage {
+    pub use crate::storage::{files, watch};
+}
+
+pub mod units {
+    pub use crate::units::{LeaderEpoch, Offset, Position, ProducerId, Timestamp, TopicPartition, printable};
+}
+
+pub mod view {
+    pub use crate::view::{caches, dump, error, files, formats, records, scope};
+}
+
+pub mod write {
+    pub use crate::write::{append, upkeep};
+}
