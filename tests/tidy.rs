@@ -259,7 +259,7 @@ fn what_is_above_the_log_reads_any_source() {
 #[test]
 fn commands_leave_reading_to_the_reader_and_the_reader_never_prints() {
     let rules = [
-        ("cli", &["Cursor", "announce", "take_gone", "makes_segments", "archives.gap"][..]),
+        ("cli", &["Cursor", "announce", "take_gone", "is_live()", "archives.gap"][..]),
         ("jobs", &["println!", "clap", "Cursor", "announce"]),
         ("reader", &["println!", "clap", "anyhow"]),
     ];

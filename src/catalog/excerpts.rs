@@ -40,7 +40,7 @@ impl Catalog {
                 .map(|file| SchemaFiles::Backup { file, crc32c: document.crc32c }));
         }
         let tree = self.tree();
-        let Some(partition) = tree.numbered(topic).next().filter(|first| !first.makes_segments()) else {
+        let Some(partition) = tree.numbered(topic).next().filter(|first| !first.is_live()) else {
             return Ok(None);
         };
         let segments = partition.segments()?;

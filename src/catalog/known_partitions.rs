@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::catalog::Tree;
 use crate::log::partition::{Partition, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::units::PartitionId;
 
 /// The partitions of a topic that one reader has.

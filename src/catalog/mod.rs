@@ -43,11 +43,10 @@ use crate::log::metadata;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::segment::SegmentUid;
+use crate::log::source::live::{LiveSource, Reads};
 use crate::log::source::local::directory::cluster_id;
 use crate::log::source::local::roots::Root;
 use crate::log::source::local::{LocalSource, layouts};
-use crate::log::source::on_demand::{OnDemand, Reads};
-use crate::log::source::services::Services;
 use crate::log::source::spec::{expand, not_a_source, split_spec};
 use crate::log::source::{PartitionInfo, PartitionList, ReadCost, Source};
 use crate::storage::files::pool::FilePool;
@@ -139,7 +138,7 @@ impl metadata::Cluster {
         } else {
             Self::of_parts(&source.parts, options)
         };
-        of_files.reported_by(source.services().configs)
+        of_files.reported_by(source.brokers())
     }
 }
 
@@ -249,9 +248,7 @@ impl Catalog {
 
     /// Whether some partition may have [files that are read over the network](Partition::has_far_files).
     pub(crate) fn has_far_files(&self) -> bool {
-        self.sources
-            .iter()
-            .any(|shared| shared.source.read_cost().is_far() && !shared.source.makes_segments())
+        self.sources.iter().any(|shared| shared.source.read_cost().is_far() && shared.source.live().is_none())
     }
 
     /// The directories and files that SOURCE named, as absolute paths without links.
@@ -295,30 +292,29 @@ impl Catalog {
         self.sources.iter().map(|shared| shared.source.read_cost()).max().unwrap_or_default()
     }
 
-    /// Returns the optional parts of the first source that has any.
-    pub fn services(&self) -> Services<'_> {
-        let mut all = self.sources.iter().map(|shared| shared.source.services());
-        all.find(|services| !services.is_empty()).unwrap_or_default()
-    }
-
     /// Returns the client that reaches the coordinators, with the name of its source for messages.
     pub(in crate::catalog) fn coordinators(&self) -> Option<(&Cluster, &Arc<Path>)> {
-        self.sources.iter().find_map(|shared| Some((shared.source.services().coordinators?, &shared.name)))
+        self.sources.iter().find_map(|shared| Some((shared.source.live()?.brokers(), &shared.name)))
     }
 
-    /// The source that fetches records when they are needed, if there is one.
-    pub(crate) fn on_demand(&self) -> Option<&dyn OnDemand> {
-        self.sources.iter().find_map(|shared| shared.source.on_demand())
+    /// Returns the live cluster, if the source is one.
+    pub(crate) fn live(&self) -> Option<&dyn LiveSource> {
+        self.sources.iter().find_map(|shared| shared.source.live())
     }
 
-    /// See [`OnDemand::begin_scan`].
+    /// Returns the client of the brokers, if the source is a live cluster.
+    pub fn brokers(&self) -> Option<&Cluster> {
+        self.live().map(LiveSource::brokers)
+    }
+
+    /// See [`LiveSource::begin_scan`].
     pub(crate) fn begin_scan(&self) {
-        self.on_demand().inspect(|source| source.begin_scan());
+        self.live().inspect(|source| source.begin_scan());
     }
 
-    /// See [`OnDemand::expect_reads`].
+    /// See [`LiveSource::expect_reads`].
     pub(crate) fn expect_reads(&self, reads: Reads) {
-        self.on_demand().inspect(|source| source.expect_reads(reads));
+        self.live().inspect(|source| source.expect_reads(reads));
     }
 
     /// The run that is read, if SOURCE is a backup.
@@ -328,7 +324,7 @@ impl Catalog {
 
     /// Returns the ids of the clusters that the source's data is from.
     pub(crate) fn cluster_ids(&self) -> BTreeSet<String> {
-        let live = self.services().brokers.and_then(|cluster| cluster.last_metadata().cluster_id.clone());
+        let live = self.brokers().and_then(|cluster| cluster.last_metadata().cluster_id.clone());
         let saved = self.backup().and_then(|run| run.holder.cluster_id.clone());
         self.data_directories().filter_map(cluster_id).chain(live).chain(saved).collect()
     }
@@ -386,7 +382,7 @@ impl Catalog {
     }
 
     fn choose_replicas(&self, lists: &[Arc<PartitionList>]) -> Choices {
-        if self.keeps_first_copies.load(Ordering::Relaxed) || self.on_demand().is_some() {
+        if self.keeps_first_copies.load(Ordering::Relaxed) || self.live().is_some() {
             return Choices::new();
         }
         let configs = LazyLock::new(|| {

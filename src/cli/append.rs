@@ -66,7 +66,7 @@ pub(crate) fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let target = Target::parse(&args.partition)?;
     let format = input_format(args, &target)?;
     let inputs = open_inputs(&args.files)?;
-    let is_strict = args.strict || config.options.client.is_strict;
+    let is_strict = args.strict || config.options.appending.is_strict;
     if let Some(warning) = compression_warning(args, format).or_else(|| table_warning(args, format)) {
         if is_strict {
             bail!("{}. Nothing was appended", LineError::Strict { warning });
@@ -180,14 +180,13 @@ fn encoder(reading: Arc<LazySource>, topic: &str) -> Encoder {
         let (reading, topic) = (reading.clone(), topic.to_owned());
         move || {
             let Ok(fs) = reading.get() else { return Arc::default() };
-            fs.lend()
-                .of_topic(&topic)
+            fs.of_topic(&topic)
                 .last_sample
-                .renew(fs.lend().schemas_of(&topic), fs.lend().views_of(&topic).unwrap_or_default())
+                .renew(fs.schemas_of(&topic), fs.views_of(&topic).unwrap_or_default())
         }
     };
     let topic = topic.to_owned();
-    Encoder::new(move || Ok(reading.get()?.lend().schemas_of(&topic)), sample)
+    Encoder::new(move || Ok(reading.get()?.schemas_of(&topic)), sample)
 }
 
 impl<'a> Target<'a> {
@@ -264,7 +263,7 @@ fn create_if_missing(
             };
             bail!("{topic}: partitions are numbered from 0 without gaps: the next one is {next}{all}")
         }
-        (None, _) if is_live && !destination.config.options.allow_cluster_topics => {
+        (None, _) if is_live && !destination.config.options.appending.allow_create => {
             bail!(
                 "{topic}: give the partition count with --partitions N, or use the brokers' default with -o allow_create"
             )
@@ -317,7 +316,7 @@ fn open(
         (Path::new(destination.spec).join(&topic), destination.log(&topic, configs.log_config())?);
     let reading = reading.clone();
     let sample = move || {
-        let views = reading.get()?.lend().views_of(&topic).map_err(|error| error.to_string())?;
+        let views = reading.get()?.views_of(&topic).map_err(|error| error.to_string())?;
         newest_keys(&views).map_err(|error| error.to_string())
     };
     Ok(topic_sink(path, log, &options, destination.metadata().as_deref(), sample))

@@ -27,7 +27,7 @@ pub(super) fn print(
     if request.files.iter().any(|file| file.is_decoded) {
         // This search also judges records that the stream leaves out, so it counts its failures apart.
         let condition = &print.choice.condition()?;
-        types = column_types::find(fs.opened(), &Request { condition, ..*request }, &lanes, types)?;
+        types = column_types::find(&fs.opened, &Request { condition, ..*request }, &lanes, types)?;
     }
     let mut out = ArrowStream::new(&types, Stdout)?;
     let has_bookmark = bookmark.is_some();
@@ -35,7 +35,7 @@ pub(super) fn print(
     let flushes = request.follows || has_bookmark;
     let mut sink = |_, rows: &[u8]| out.add(rows).and_then(|()| if flushes { out.flush() } else { Ok(()) });
     let outcome =
-        stream::run(fs.opened(), &Request { types: Some(&types), ..*request }, lanes, bookmark, &mut sink)?;
+        stream::run(&fs.opened, &Request { types: Some(&types), ..*request }, lanes, bookmark, &mut sink)?;
     let is_whole = report_filter(request.condition) && outcome.is_whole;
     // The bookmark has moved past these rows, so a reader that refused them would never get them.
     if is_whole || has_bookmark {

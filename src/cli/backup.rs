@@ -35,7 +35,7 @@ use crate::jobs::selection::Selection;
 use crate::jobs::shard::Shard;
 use crate::mount::sys;
 use crate::net::s3::writing::Encryption;
-use crate::opened::source::OpenedSource;
+use crate::opened::source::Opened;
 use crate::reader::opening::{archive_access, open_uncached};
 use crate::storage::files;
 use crate::view::formats::record_json::iso;
@@ -97,12 +97,11 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     check_apart(&opened, &store)?;
     let store = Arc::new(store);
     if let Some(shard) = args.shard {
-        let upload =
-            |observer: Observer<'_>| uploading::upload(opened.lend(), &store, &request, shard, observer);
+        let upload = |observer: Observer<'_>| uploading::upload(&opened, &store, &request, shard, observer);
         return Ok(report_shard(args, shard, &Interruption::default().observe(upload)?));
     }
     let Outcome { run, topics, endangered_runs, faults, is_removal_stopped, removed_runs, deleted_files } =
-        Interruption::default().observe(|observer| run::take(opened.lend(), &store, &request, observer))?;
+        Interruption::default().observe(|observer| run::take(&opened, &store, &request, observer))?;
     print_faults("not saved", &faults);
     report_spared(&run.kept);
     report_shorter_keep(args, &run, &endangered_runs);
@@ -304,7 +303,7 @@ fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<(Store, Access)>
 }
 
 /// A broker doesn't start with an unknown directory among its partitions.
-fn check_apart(source: &OpenedSource, store: &Store) -> anyhow::Result<()> {
+fn check_apart(source: &Opened, store: &Store) -> anyhow::Result<()> {
     let root = std::path::absolute(&store.root)?;
     let real = root.ancestors().find_map(|above| above.canonicalize().ok()).unwrap_or(root);
     let is_inside = store.remote.is_none()

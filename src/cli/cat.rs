@@ -14,7 +14,7 @@ use super::status::FOUND_WRONG;
 use super::stream::{Stream, print_whole};
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_read_once};
-use crate::log::source::on_demand::Reads;
+use crate::log::source::live::Reads;
 use crate::mount::sys;
 use crate::opened::hints;
 use crate::threads::progress::{self, Step};

@@ -139,7 +139,7 @@ impl PrintArgs {
         purpose.selection.extend(condition.words());
         let from = self.choice.range.from.as_ref().map(|from| format!("--from={from}"));
         purpose.start = from.into_iter().chain(purpose.start).reduce(|from, other| format!("{from} {other}"));
-        let bookmark = Bookmark::open(path, fs.opened(), purpose, output::settle);
+        let bookmark = Bookmark::open(path, &fs.opened, purpose, output::settle);
         bookmark.map(Some).with_context(|| format!("--bookmark {}", path.display()))
     }
 }

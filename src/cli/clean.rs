@@ -102,7 +102,7 @@ fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
         .into_iter()
         .map(|(data, one)| DuePartition::new(data, one.name, one.directory, one.due))
         .collect();
-    all_done &= checked.is_ok() && clean_all(&all, config.options.dedupe_buffer_bytes, args.report);
+    all_done &= checked.is_ok() && clean_all(&all, config.options.appending.dedupe_buffer_bytes, args.report);
     // Close the directories cleanly even after an error.
     owned.iter().try_for_each(OwnedDirectory::close)?;
     checked?;

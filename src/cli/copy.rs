@@ -90,7 +90,7 @@ fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<S
     paths::want_only(&mut narrowed.options, [&topic]);
     let (opened, _) = mount::open_source(spec, &narrowed)?;
     let whole = Source::new(opened.into(), &topic, config.options.chosen_for(&topic).isolation);
-    let bounds = bounds.with_groups(whole.opened.lend())?.in_topic(&config.options, &topic)?;
+    let bounds = bounds.with_groups(&whole.opened)?.in_topic(&config.options, &topic)?;
     if args.follow {
         watch_filter(&condition)?;
     }

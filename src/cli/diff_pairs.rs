@@ -76,7 +76,7 @@ pub(super) fn check_apart(
         return Ok(());
     }
     let [first, second] = sources.map(|source| {
-        let cluster = source.services().brokers?;
+        let cluster = source.brokers()?;
         Some((cluster.last_metadata().brokers.clone(), cluster.settings().replica))
     });
     let has_same_replicas = first.is_some() && first == second;

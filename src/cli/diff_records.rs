@@ -18,15 +18,11 @@ use crate::jobs::cut::disks;
 use crate::jobs::removals::Removed;
 use crate::jobs::selection::is_service_topic;
 use crate::log::gap::Gap;
-use crate::opened::source::OpenedSource;
+use crate::opened::source::Opened;
 use crate::opened::topic_gaps;
 use crate::units::printable::escape_json;
 
-pub(super) fn run(
-    args: &DiffArgs,
-    pairing: &Pairing,
-    sources: &[OpenedSource; 2],
-) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &DiffArgs, pairing: &Pairing, sources: &[Opened; 2]) -> anyhow::Result<ExitCode> {
     let (named, everything) = (&pairing.named, Named::new(&[])?);
     let catalogs = [&sources[0].source, &sources[1].source];
     let mut of_services = BTreeSet::new();
@@ -47,16 +43,15 @@ pub(super) fn run(
     ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
     if args.cut {
         let topics: BTreeSet<_> = a.values().map(|partition| partition.name.topic.as_str()).collect();
-        disks::apply(sources[0].lend(), &Vec::from_iter(topics))?;
+        disks::apply(&sources[0], &Vec::from_iter(topics))?;
     }
     let common: Vec<_> = a.keys().filter(|name| b.contains_key(*name)).collect();
-    let views = |opened: &OpenedSource, all: &Partitions| {
-        opened.lend().views_of_all(common.iter().map(|name| &*all[*name]))
-    };
+    let views =
+        |opened: &Opened, all: &Partitions| opened.views_of_all(common.iter().map(|name| &*all[*name]));
     let pairs: Vec<_> =
         views(&sources[0], &a)?.into_iter().zip(views(&sources[1], &b)?).map(Into::into).collect();
-    let compared = Interruption::default()
-        .observe(|observer| compare([sources[0].lend(), sources[1].lend()], &pairs, observer))?;
+    let compared =
+        Interruption::default().observe(|observer| compare([&sources[0], &sources[1]], &pairs, observer))?;
     let mut code = 0;
     let is_whole_in_b = |topic: &str| pairing.renames.old_name(topic).is_some_and(|old| named.has_whole(old));
     let mut gaps = source_gaps(&sources[0], &a, &|topic| named.has_whole(topic));
@@ -81,11 +76,11 @@ pub(super) fn run(
 }
 
 /// Returns the gaps that lie in none of the partitions.
-fn source_gaps(opened: &OpenedSource, partitions: &Partitions, is_whole: &dyn Fn(&str) -> bool) -> Vec<Gap> {
+fn source_gaps(opened: &Opened, partitions: &Partitions, is_whole: &dyn Fn(&str) -> bool) -> Vec<Gap> {
     let tree = opened.source.tree();
     let topics: BTreeSet<_> =
         partitions.values().map(|one| &one.name.topic).filter(|topic| is_whole(topic)).collect();
-    let of_topics = topics.into_iter().flat_map(|topic| topic_gaps::of_topic(opened.lend(), &tree, topic));
+    let of_topics = topics.into_iter().flat_map(|topic| topic_gaps::of_topic(&opened, &tree, topic));
     of_topics.chain(tree.listing_gaps(&is_whole)).chain(tree.archive_gaps().to_vec()).collect()
 }
 

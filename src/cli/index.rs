@@ -13,7 +13,7 @@ use crate::fs::names::grammar;
 use crate::fs::names::node::Node;
 use crate::log::partition::look_at_all;
 use crate::log::segment::Segment;
-use crate::log::source::on_demand::{Detail, Lasting};
+use crate::log::source::live::{Detail, Lasting};
 use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::view::scope::{CHEAP_BYTES, Effort};
@@ -28,7 +28,7 @@ pub(crate) fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     let partitions = partitions(&fs, &mut failed);
     let mut bytes = partitions.iter().map(|partition| partition.bytes).sum();
     // The size of a cluster's log is only known after it is fetched.
-    let is_fetched = fs.source.on_demand().is_some();
+    let is_fetched = fs.source.live().is_some();
     let total = if is_fetched { Total::Partitions(partitions.len() as u64) } else { Total::Bytes(bytes) };
     let step = Step::begin("measuring", total);
     let crew = Crew::of_all_processors();

@@ -89,7 +89,7 @@ pub(super) fn load_sides(
 
 /// Warns that `max_read_rate` doesn't limit a job. There is no warning if `max_rate` is set too.
 pub(super) fn warn_of_read_rate(Config { options, .. }: &Config) {
-    if options.max_read_rate.is_some() && options.client.route.max_rate.is_none() {
+    if options.reading.max_read_rate.is_some() && options.client.route.max_rate.is_none() {
         eprintln!(
             "topicfs: max_read_rate limits only background work, and not this command; -o max_rate=SIZE limits its traffic with clusters and buckets"
         );

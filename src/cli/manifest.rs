@@ -32,7 +32,7 @@ pub(crate) fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
     let options = &common.options;
     let unpacked = UnpackedFiles::new(archive_access(options).room);
     let limits = options.of_source().limits;
-    let links = if options.follow_symlinks { Links::Followed } else { Links::Listed };
+    let links = if options.reading.follow_symlinks { Links::Followed } else { Links::Listed };
     let (mut items, mut archives, mut keys) = (Vec::new(), Archives::default(), Vec::new());
     for source in &args.sources {
         let (source, config) = args.options.resolve(source, &common)?;

@@ -31,7 +31,7 @@ use crate::mount::session::{self, MountPlan, Mounted};
 use crate::mount::signals::{Hangup, Signals};
 use crate::mount::sys::{self, ClosedPipe};
 use crate::mount::unmount::{self, UnmountError, UnmountMode};
-use crate::opened::source::OpenedSource;
+use crate::opened::source::Opened;
 use crate::reader::opening;
 use crate::storage::files::archive_paths;
 use crate::threads::side_by_side::Crew;
@@ -131,7 +131,7 @@ pub(crate) fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
 }
 
 /// Like [`open`], without a file system. Also returns the options in use, as YAML.
-pub(super) fn open_source(source: &str, config: &Config) -> anyhow::Result<(OpenedSource, String)> {
+pub(super) fn open_source(source: &str, config: &Config) -> anyhow::Result<(Opened, String)> {
     sys::raise_open_files_limit();
     let mut config = config.clone();
     let catalog = opening::open_catalog(source, &mut config.options).or_else(|error| {
@@ -333,7 +333,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
     drop(display);
     checks::check_overlap(&mountpoint, &fs.source.directories())?;
     if config.mount.append {
-        match fs.source.services().appends {
+        match fs.source.brokers() {
             Some(cluster) => fs.produce_to(RemoteCluster::new(cluster.clone())),
             None => fs.write_to(owned),
         }
@@ -346,7 +346,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
     let plan = MountPlan { path: mountpoint, source_name: source, allow_other, is_writable };
     let mounted = signals.hold_during(|| mount(fs.clone(), &plan))?;
     tracing::info!("{} is mounted on {}", plan.source_name, plan.path.display());
-    let access = readers::Access { allow_other, team, follows_links: config.options.follow_symlinks };
+    let access = readers::Access { allow_other, team, follows_links: config.options.reading.follow_symlinks };
     if let Some(line) = readers::line(&fs, &plan.path, access) {
         eprintln!("topicfs: {line}");
     }

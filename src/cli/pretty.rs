@@ -70,7 +70,7 @@ impl PrintArgs {
     }
 
     /// Returns the writer for the content of files.
-    pub(super) fn output<'a>(&self, opened: Opened<'a>) -> Output<'a> {
+    pub(super) fn output<'a>(&self, opened: &'a Opened) -> Output<'a> {
         if !self.pretty {
             return Box::new(Stdout);
         }
@@ -91,7 +91,7 @@ pub(super) type Output<'a> = Box<dyn Write + Send + 'a>;
 
 /// Takes `.jsonl`, and prints each complete line as a record.
 struct PrettyOutput<'a> {
-    opened: Opened<'a>,
+    opened: &'a Opened,
     transactions: TransactionLabels,
     /// The topic of the last record, and its timezone. That is the local one, unless the user has chosen another.
     topic: String,

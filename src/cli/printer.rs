@@ -20,7 +20,7 @@ pub(super) struct FilePrinter<'a> {
 
 impl<'a> FilePrinter<'a> {
     pub(super) fn new(fs: &'a Fs, print: &PrintArgs) -> Self {
-        let (out, is_one_table) = (print.output(fs.opened()), print.is_one_table(fs.formats()));
+        let (out, is_one_table) = (print.output(&fs.opened), print.is_one_table(fs.formats()));
         Self { fs, out, is_one_table, has_header: false, lens: Vec::new() }
     }
 

@@ -59,8 +59,8 @@ pub(crate) fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let (report, verdict) = if args.flatten {
         let opened = crate::reader::opening::uncached(source, config);
         let request = flatten::Request { out: &args.out, options, cuts_disks: args.cut };
-        let (report, verdict) = Interruption::default()
-            .observe(|observer| flatten::run(opened.lend(), plan, &request, observer))?;
+        let (report, verdict) =
+            Interruption::default().observe(|observer| flatten::run(&opened, plan, &request, observer))?;
         (report, Some(verdict))
     } else {
         if args.reset_epochs {

@@ -18,13 +18,13 @@ pub(super) fn run(args: &SplitsArgs) -> anyhow::Result<ExitCode> {
     let fs = open_for(&source, &config, &args.topics)?;
     let request = Request {
         names: &args.topics,
-        bounds: &bounds.with_groups(fs.opened())?,
+        bounds: &bounds.with_groups(&fs.opened)?,
         size: args.size,
         on_fault: &|text| eprintln!("topicfs: {text}"),
     };
     let mut out = BufWriter::new(Stdout);
     let mut print = |split: &Split| writeln!(out, "{}", serde_json::to_string(split)?);
-    let is_whole = splits::plan(fs.opened(), &request, &mut print)?;
+    let is_whole = splits::plan(&fs.opened, &request, &mut print)?;
     out.flush()?;
     Ok(if is_whole { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }

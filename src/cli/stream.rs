@@ -24,7 +24,7 @@ use crate::fs::names::walk::{ExistingPath, are_read_once};
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::jobs::splits::Split;
 use crate::jobs::stream::{self, Lanes, Request, Start};
-use crate::log::source::on_demand::Reads;
+use crate::log::source::live::Reads;
 use crate::mount::sys;
 use crate::query::columns::Types;
 use crate::reader::bounds::Bounds;
@@ -150,7 +150,7 @@ impl<'a> Stream<'a> {
                 .range
                 .bounds(&config.options, self.paths.first().map_or("", |path| path))?;
             let fs = open_for(self.source, &config, self.paths.iter().copied())?;
-            return Ok((fs.clone(), bounds.with_groups(fs.opened())?));
+            return Ok((fs.clone(), bounds.with_groups(&fs.opened)?));
         };
         if split.committed {
             read_committed(&mut config.options);
@@ -176,7 +176,7 @@ impl<'a> Stream<'a> {
             }
             printer.write_streamed(file, &files[file].node, bytes)
         };
-        let outcome = stream::run(fs.opened(), request, Lanes::of_request(request), bookmark, &mut sink)?;
+        let outcome = stream::run(&fs.opened, request, Lanes::of_request(request), bookmark, &mut sink)?;
         let is_judged = report_filter(request.condition);
         // A user whose filter sees fields expects them in a pipe too.
         let wants_fields = io::stdout().is_terminal() || request.condition.parts().contains(&Part::Value);
@@ -218,12 +218,12 @@ pub(super) fn print_whole(
         split: None,
         on_fault: &|text| eprintln!("topicfs: {text}"),
     };
-    Ok(stream::run(fs.opened(), &request, Lanes::of_request(&request), None, sink)?.is_whole)
+    Ok(stream::run(&fs.opened, &request, Lanes::of_request(&request), None, sink)?.is_whole)
 }
 
 /// Returns whether there was no fault.
 fn print_count(fs: &Fs, request: &Request<'_>) -> anyhow::Result<bool> {
-    let outcome = stream::run(fs.opened(), request, Lanes::of_request(request), None, &mut |_, _| Ok(()))?;
+    let outcome = stream::run(&fs.opened, request, Lanes::of_request(request), None, &mut |_, _| Ok(()))?;
     println!("{}", outcome.records);
     Ok(report_filter(request.condition) && outcome.is_whole)
 }

@@ -171,7 +171,7 @@ struct OpenFile<'a> {
 
 impl<'a> OpenFile<'a> {
     fn new(fs: &'a Fs, print: &PrintArgs, file: ExistingPath, content: Content, end: u64) -> Self {
-        Self { out: print.output(fs.opened()), file, content, end, unprinted: Vec::new() }
+        Self { out: print.output(&fs.opened), file, content, end, unprinted: Vec::new() }
     }
 
     /// Fails only if the file is outdated. The next read meets any other error again.

@@ -18,8 +18,8 @@ const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// # Errors
 /// If the options can't be obeyed, or the group doesn't exist.
 pub(super) fn of(source: &str, config: &Config) -> anyhow::Result<Option<Team>> {
-    let may_write = config.options.client.allow_group_write;
-    let Some(group) = &config.options.client.shared_with else {
+    let may_write = config.options.sharing.allow_group_write;
+    let Some(group) = &config.options.sharing.group else {
         ensure!(!may_write, "allow_group_write needs a group: add `-o allow_other,gid=GROUP`");
         return Ok(None);
     };

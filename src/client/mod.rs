@@ -98,7 +98,6 @@ pub use offsets::At;
 pub(crate) use options::ClientOptions;
 pub use partial::Partial;
 pub use settings::{Settings, SettingsError};
-pub(crate) use traffic::Traffic;
 pub(crate) use transactions::Transaction;
 
 pub(crate) use acls::Acl;

@@ -3,7 +3,6 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::format::key_hash::KeyHash;
 use crate::net::route::Route;
 use crate::net::secret::Secret;
 
@@ -20,18 +19,6 @@ pub struct ClientOptions {
     pub(crate) route: Route,
     /// Overrides `schema.registry.url`. It contains no login.
     pub(crate) schema_registry: Option<String>,
-    /// The bytes that one request of a mount may download before it answers. Like the route, it holds for buckets too.
-    pub(crate) download_limit: Option<u64>,
-    /// The partitioner that the user says all producers have used. It holds for every kind of source.
-    pub(crate) key_partitioner: Option<KeyHash>,
-    /// Whether appended input that would cause a warning is refused. It holds for data directories too.
-    pub(crate) is_strict: bool,
-    /// Whether a write to a cluster's append file returns before the brokers have its records.
-    pub(crate) writes_behind: bool,
-    /// The name or number of the group whose members use a mount with these credentials. It holds for buckets too.
-    pub(crate) shared_with: Option<String>,
-    /// Whether that group may also write.
-    pub(crate) allow_group_write: bool,
 }
 
 impl ClientOptions {

@@ -85,28 +85,28 @@ pub(super) const SSH: Texts<Config> = Texts {
 pub(super) const GID: Texts<Config> = Texts {
     syntax: "=GROUP",
     is_list: false,
-    show: |config| config.options.client.shared_with.iter().cloned().collect(),
+    show: |config| config.options.sharing.group.iter().cloned().collect(),
     set: |config, group| {
-        config.options.client.shared_with = group.map(str::to_owned);
+        config.options.sharing.group = group.map(str::to_owned);
         Ok(())
     },
 };
 
 pub(super) const KEY_PARTITIONER: Kind<Config> = Kind::Choice(
     &["none", KeyHash::Murmur2.name(), KeyHash::Crc32.name(), KeyHash::Fnv1a.name()],
-    |config| Some(config.options.client.key_partitioner.map_or("none", KeyHash::name)),
+    |config| Some(config.options.reading.key_partitioner.map_or("none", KeyHash::name)),
     |config, name| {
         let hash = KeyHash::ALL.into_iter().find(|hash| hash.name() == name);
-        (hash.is_some() || name == "none").then(|| config.options.client.key_partitioner = hash)
+        (hash.is_some() || name == "none").then(|| config.options.reading.key_partitioner = hash)
     },
 );
 
 pub(super) const OMIT_CONFIG: Texts<Config> = Texts {
     syntax: "=NAME",
     is_list: true,
-    show: |config| config.options.omitted_configs.clone(),
+    show: |config| config.options.appending.omitted_configs.clone(),
     set: |config, name| {
-        let names = &mut config.options.omitted_configs;
+        let names = &mut config.options.appending.omitted_configs;
         match name {
             Some(name) => names.push(name.to_owned()),
             None => names.clear(),

@@ -201,58 +201,64 @@ pub(super) const KEYS: &[Key<Config>] = &[
     key(
         "measure_wait",
         "how long `stat` of a growing file waits for its new size",
-        of_mount!(Time, options.measure_wait),
+        of_mount!(Time, options.reading.measure_wait),
     ),
-    key("max_batch_bytes", "largest batch that is read, on disk", of_mount!(Memory, options.max_batch_bytes)),
+    key(
+        "max_batch_bytes",
+        "largest batch that is read, on disk",
+        of_mount!(Memory, options.reading.max_batch_bytes),
+    ),
     key(
         "max_decoded_bytes",
         "largest batch that is read, decompressed",
-        of_mount!(Memory, options.max_decoded_bytes),
+        of_mount!(Memory, options.reading.max_decoded_bytes),
     ),
     key(
         "cache",
         "whether fetched records and file sizes are cached on disk",
         Kind::Choice(
             Cache::NAMES,
-            |config| Some(config.options.cache.name()),
-            |config, name| Cache::from_name(name).map(|choice| config.options.cache = choice),
+            |config| Some(config.options.cache.mode.name()),
+            |config, name| Cache::from_name(name).map(|choice| config.options.cache.mode = choice),
         ),
     ),
-    key("cache_age", "how long unused records stay in the cache", of_mount!(Time, options.cache_age)),
+    key("cache_age", "how long unused records stay in the cache", of_mount!(Time, options.cache.max_age)),
     key(
         "omit_config",
         "a topic config that copy and restore leave out; may be repeated",
         Kind::Texts(client::OMIT_CONFIG),
     ),
-    key("cache_dir", "the directory of the cache", optional!(Directory, options.cache_dir)),
+    key("cache_dir", "the directory of the cache", optional!(Directory, options.cache.directory)),
     key(
         "cache_limit",
         "cache space for sizes, key indexes and schemas, not records",
-        of_mount!(Size, options.cache_limit),
+        of_mount!(Size, options.cache.limit_bytes),
     ),
     key(
         "unpack_limit",
         "cache space for fetched and unpacked records",
-        of_mount!(Size, options.unpack_limit),
+        of_mount!(Size, options.cache.unpack_limit_bytes),
     ),
     key(
         "page_cache",
         "how much of the system's page cache reading may fill",
-        of_mount!(Size, options.page_cache),
+        of_mount!(Size, options.reading.page_cache),
     ),
     key(
         "passthrough",
         "when the kernel reads source files directly (needs root)",
         Kind::Choice(
             Passthrough::NAMES,
-            |config| Some(config.options.passthrough.name()),
-            |config, name| Passthrough::from_name(name).map(|choice| config.options.passthrough = choice),
+            |config| Some(config.options.reading.passthrough.name()),
+            |config, name| {
+                Passthrough::from_name(name).map(|choice| config.options.reading.passthrough = choice)
+            },
         ),
     ),
     key(
         "by_key.max_memory",
         "memory for all by-key indexes; the rest is in files",
-        of_mount!(Size, options.by_key_max_memory),
+        of_mount!(Size, options.reading.by_key_max_memory),
     ),
     key(
         "key_partitioner",
@@ -262,12 +268,12 @@ pub(super) const KEYS: &[Key<Config>] = &[
     key(
         "follow_symlinks",
         "read partition directories that are symlinks",
-        of_mount!(Flag, options.follow_symlinks),
+        of_mount!(Flag, options.reading.follow_symlinks),
     ),
     key(
         "max_read_rate",
         "bytes per second that background work may read",
-        optional!(Rate, options.max_read_rate),
+        optional!(Rate, options.reading.max_read_rate),
     ),
     key(
         "max_rate",
@@ -277,44 +283,44 @@ pub(super) const KEYS: &[Key<Config>] = &[
     key(
         "download_limit",
         "the most that a mount downloads to answer one request; not for streaming",
-        optional!(SizeLimit, options.client.download_limit),
+        optional!(SizeLimit, options.reading.download_limit),
     ),
     key(
         "log.retention.check.interval.ms",
         "how often retention is checked",
-        of_mount!(Milliseconds, options.retention_check_interval_ms),
+        of_mount!(Milliseconds, options.appending.retention_check_interval_ms),
     ),
     key(
         "log.cleaner.backoff.ms",
         "how often compaction is checked",
-        of_mount!(Milliseconds, options.cleaner_backoff_ms),
+        of_mount!(Milliseconds, options.appending.cleaner_backoff_ms),
     ),
     key(
         "log.cleaner.dedupe.buffer.size",
         "memory for the keys of a partition that is compacted",
-        of_mount!(Memory, options.dedupe_buffer_bytes),
+        of_mount!(Memory, options.appending.dedupe_buffer_bytes),
     ),
     key("append", "the same as --rw, for fstab", of_mount!(Flag, mount.append)),
-    key("allow_delete", "`rmdir` deletes topics", of_mount!(Flag, options.allow_delete)),
+    key("allow_delete", "`rmdir` deletes topics", of_mount!(Flag, options.appending.allow_delete)),
     key(
         "strict",
         "refuse appended input that would cause a warning",
-        of_mount!(Flag, options.client.is_strict),
+        of_mount!(Flag, options.appending.is_strict),
     ),
     key(
         "write_behind",
         "writes to a cluster don't wait for the brokers; `close` and `fsync` do",
-        of_mount!(Flag, options.client.writes_behind),
+        of_mount!(Flag, options.appending.writes_behind),
     ),
     key(
         "allow_cluster_topics",
         "`mkdir` and `rmdir` also work in a data directory of a cluster",
-        of_mount!(Flag, options.allow_cluster_topics),
+        of_mount!(Flag, options.appending.allow_cluster_topics),
     ),
     key(
         "allow_create",
-        "the same option; `mkdir` creates topics in a live cluster",
-        of_mount!(Flag, options.allow_cluster_topics),
+        "`mkdir` creates topics in a live cluster",
+        of_mount!(Flag, options.appending.allow_create),
     ),
     key(
         "cluster_timeout",
@@ -408,7 +414,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key("schemas", "a directory of .avsc, .proto and descriptor sets", Kind::Texts(schemas::FOLDER)),
     key("schemas_topic", "the topic of a registry's schemas; empty for none", Kind::Texts(schemas::TOPIC)),
-    key("noxattr", "no extended attributes, which makes `ls -l` faster", of_mount!(Flag, options.noxattr)),
+    key(
+        "noxattr",
+        "no extended attributes, which makes `ls -l` faster",
+        of_mount!(Flag, options.reading.noxattr),
+    ),
     key(
         "allow_other",
         "let other users read what they may read in the source",
@@ -418,7 +428,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     key(
         "allow_group_write",
         "with --rw: the group of gid may also append",
-        of_mount!(Flag, options.client.allow_group_write),
+        of_mount!(Flag, options.sharing.allow_group_write),
     ),
     key("nonempty", "mount on a directory that isn't empty", of_mount!(Flag, mount.nonempty)),
 ];

@@ -170,7 +170,7 @@ impl Config {
         client::anchor_paths(&mut config, Path::new(""));
         schemas::anchor_files(&mut config, Path::new(""));
         let from_source = config.mount.allow_other;
-        config.options.access = if from_source { Access::FromSource } else { Access::OwnerOnly };
+        config.options.sharing.access = if from_source { Access::FromSource } else { Access::OwnerOnly };
         Ok(config)
     }
 

@@ -39,11 +39,11 @@ fn a_file_sets_every_kind_of_option() {
         (config.options.of_topic("x").key, config.options.of_topic("x").value),
         (Encoding::Text, Encoding::Json)
     );
-    assert_eq!(config.options.measure_wait, Duration::from_millis(500));
-    assert_eq!(config.options.max_batch_bytes, 64 << 20);
-    assert_eq!(config.options.cache_dir, Some(PathBuf::from("/tmp/c")));
-    assert_eq!(config.options.cache_limit, 1 << 20);
-    assert_eq!(config.options.max_read_rate, Some(50 << 20));
+    assert_eq!(config.options.reading.measure_wait, Duration::from_millis(500));
+    assert_eq!(config.options.reading.max_batch_bytes, 64 << 20);
+    assert_eq!(config.options.cache.directory, Some(PathBuf::from("/tmp/c")));
+    assert_eq!(config.options.cache.limit_bytes, 1 << 20);
+    assert_eq!(config.options.reading.max_read_rate, Some(50 << 20));
     assert!(config.mount.allow_other);
 }
 
@@ -172,7 +172,7 @@ fn errors_of_values_name_the_option() {
 #[test]
 fn commas_and_backslashes_of_values_are_escaped() {
     let config = words(r"cache_dir=/a\,b\\c\d,log_file=/x\,y").unwrap();
-    assert_eq!(config.options.cache_dir, Some(PathBuf::from(r"/a,b\c\d")));
+    assert_eq!(config.options.cache.directory, Some(PathBuf::from(r"/a,b\c\d")));
     assert_eq!(config.mount.log_file, Some(PathBuf::from("/x,y")));
 }
 
@@ -202,8 +202,8 @@ fn a_missing_file_is_named() {
 
 #[test]
 fn access_follows_allow_other() {
-    assert_eq!(words("").unwrap().options.access, Access::OwnerOnly);
-    assert_eq!(words("allow_other").unwrap().options.access, Access::FromSource);
+    assert_eq!(words("").unwrap().options.sharing.access, Access::OwnerOnly);
+    assert_eq!(words("allow_other").unwrap().options.sharing.access, Access::FromSource);
 }
 
 #[test]

@@ -23,7 +23,7 @@ use crate::opened::time_names::Clock;
 
 use crate::catalog::Tree;
 use crate::log::partition::{ALL_OFFSETS, Partition, look_at_all};
-use crate::log::source::on_demand::{Detail, Visit};
+use crate::log::source::live::{Detail, Visit};
 use crate::opened::source::Opened;
 use crate::units::Offset;
 use crate::view::files::place::{LogChange, PlaceInLog};
@@ -40,7 +40,7 @@ const MOST_SNAPSHOTS: usize = 64;
 /// that read the source; functions that need other parts take them as arguments.
 #[derive(Debug)]
 pub(crate) struct Call<'a> {
-    pub(crate) opened: Opened<'a>,
+    pub(crate) opened: &'a Opened,
     /// When the mount began.
     pub(super) started: SystemTime,
     pub(super) is_writable: bool,
@@ -56,11 +56,11 @@ pub(super) struct Listed {
     whole_topic: RefCell<Option<Arc<str>>>,
 }
 
-impl<'a> Deref for Call<'a> {
-    type Target = Opened<'a>;
+impl Deref for Call<'_> {
+    type Target = Opened;
 
-    fn deref(&self) -> &Opened<'a> {
-        &self.opened
+    fn deref(&self) -> &Opened {
+        self.opened
     }
 }
 
@@ -85,7 +85,7 @@ impl Call<'_> {
     /// # Errors
     /// [`FsError::NotFound`] when the partition is gone.
     pub(super) fn view(&self, key: &PartitionKey) -> Result<Arc<PartitionView>, FsError> {
-        Ok(self.views.get(self.options, &self.tree(), (key.topic.clone(), key.label.clone()))?)
+        Ok(self.views.get(&self.options, &self.tree(), (key.topic.clone(), key.label.clone()))?)
     }
 
     /// Like [`Self::view`], for a partition of [`Self::tree`].
@@ -192,7 +192,7 @@ impl Call<'_> {
     fn settle_changed_partitions(&self) {
         let snapshots = Vec::from_iter(self.listed.snapshots.borrow().values().cloned());
         for snapshot in snapshots {
-            if let Some(history) = snapshot.partition.history()
+            if let Some(history) = snapshot.partition.live()
                 && snapshot.generation().is_ok_and(|then| {
                     snapshot.partition.untouched_since(then).is_ok_and(|from| from > Offset(0))
                 })
@@ -320,7 +320,7 @@ impl Call<'_> {
 
     /// Tells a live cluster what the caller does, so that a walk over directories takes few requests.
     pub(super) fn note_visit(&self, visit: Visit<'_>) {
-        self.source.on_demand().inspect(|source| source.note_visit(visit));
+        self.source.live().inspect(|source| source.note_visit(visit));
     }
 }
 

@@ -134,7 +134,7 @@ impl FilePart<'_> {
 
     fn gaps(&self, call: &Call<'_>, moment: Moment) -> Result<Vec<Gap>, FsError> {
         let partition = &call.view(self.key)?.partition;
-        if partition.makes_segments() {
+        if partition.is_live() {
             return Ok(partition.unanswered().into_iter().filter(|gap| gap.touches(&self.offsets)).collect());
         }
         let snapshot = call.snapshot(self.key)?;

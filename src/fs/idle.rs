@@ -25,8 +25,11 @@ impl Fs {
             let (mut known, mut gone) = (Arc::default(), Vec::new());
             let (mut expired, mut trimmed) = (SystemTime::now(), Instant::now());
             while let Some(fs) = fs.upgrade() {
-                if !expired.elapsed().is_ok_and(|time| time < EXPIRY_INTERVAL.min(fs.options.cache_age / 4)) {
-                    fs.options.expire_cache();
+                if !expired
+                    .elapsed()
+                    .is_ok_and(|time| time < EXPIRY_INTERVAL.min(fs.options.cache.max_age / 4))
+                {
+                    fs.options.cache.expire();
                     expired = SystemTime::now();
                 }
                 fs.source.close_idle(IDLE);

@@ -15,7 +15,7 @@ use crate::fs::names::{Names, current, lookup, unreadable};
 use crate::fs::open_files::name_followers::{Course, resumed};
 use crate::fs::open_files::waiting::IsWanted;
 use crate::fs::renewal;
-use crate::log::source::on_demand::Freshness;
+use crate::log::source::live::Freshness;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// A name that the kernel asks for.
@@ -100,8 +100,8 @@ impl Fs {
         let Question { parent, directory, name, .. } = question;
         let text = name.to_string_lossy();
         let reach = Reach::of(call, directory, &text);
-        let may_change = reach.moves()
-            || call.source.on_demand().is_some() && names_file_of_partitions(call, directory, &text);
+        let may_change =
+            reach.moves() || call.source.live().is_some() && names_file_of_partitions(call, directory, &text);
         let Some(caller) = question.caller.filter(|_| may_change) else {
             return unreadable::child_for(self, call, question.caller.unwrap_or(0), directory, name);
         };
@@ -135,7 +135,7 @@ impl Fs {
             Some(Course::StartsOver) | None => {}
         }
         // `tail` reads only the end of a log. The other programs must get their last node now, and not when they open it.
-        if call.source.on_demand().is_some() && !self.needs_own_inode(caller, parent, name) {
+        if call.source.live().is_some() && !self.needs_own_inode(caller, parent, name) {
             renewal::settle_lost_records(self, call, &node)?;
             if !current::is_current(call, handles, &node)? {
                 return Err(FsError::UnknownHandle);
@@ -148,7 +148,7 @@ impl Fs {
     pub(crate) fn refresh_before_lookup(&self, caller: u32, parent: u64, name: &OsStr) {
         let call = self.call();
         if let Ok(parent) = self.names.inodes.get(parent)
-            && call.source.on_demand().is_some()
+            && call.source.live().is_some()
             && names_file_of_partitions(&call, &parent, &name.to_string_lossy())
             && !SizeNeed::of(caller).only_looks()
         {

@@ -1,5 +1,6 @@
 //! The type [`Fs`]: a mounted source and its parts. Its methods for the calls of the kernel are in `operations`.
 
+use std::ops::Deref;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -22,36 +23,21 @@ use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::waiting::IsWanted;
 use crate::fs::open_files::waiting::Waiting;
 use crate::opened::options::Options;
-use crate::opened::options::topic_configs::TopicConfigs;
 
 use crate::catalog::Catalog;
-use crate::catalog::coordinators::Coordinators;
 use crate::fs::silence::Silences;
-use crate::log::metadata::Cluster;
-use crate::opened::source::{Opened, OpenedSource};
-use crate::opened::views::{OfTopic, Views};
-use crate::storage::watch::Watch;
-use crate::threads::signal::Signal;
+use crate::opened::source::Opened;
 use crate::view::formats::format::Formats;
 use crate::view::records::partition_view::PartitionView;
 
 /// A source, and everything that the mount remembers about it.
 #[derive(Debug)]
 pub struct Fs {
-    /// The topics and partitions.
-    pub source: Catalog,
-    /// The metadata of the source's cluster. It is empty without a cluster.
-    pub cluster: Arc<Cluster>,
-    /// Consumer groups and transactions.
-    pub(super) coordinators: Coordinators,
-    /// The user's configuration.
-    pub options: Options,
+    pub(crate) opened: Opened,
     /// The options in use, as YAML.
     pub config_text: String,
     pub(super) started: SystemTime,
     pub(super) rights: Rights,
-    /// The state of each topic and partition that was used.
-    pub(super) views: Views,
     /// The names that the kernel knows.
     pub names: Names,
     pub(super) contents: ContentCache,
@@ -63,10 +49,14 @@ pub struct Fs {
     pub(super) writing: OnceLock<Writing>,
     pub(super) topic_counts: Topics,
     pub(super) silences: Silences,
-    /// Wakes requests that wait for new records or for a measurement.
-    pub signal: Arc<Signal>,
-    /// Notices changes of the source.
-    pub watch: Watch,
+}
+
+impl Deref for Fs {
+    type Target = Opened;
+
+    fn deref(&self) -> &Opened {
+        &self.opened
+    }
 }
 
 impl Fs {
@@ -77,51 +67,39 @@ impl Fs {
     #[cfg(feature = "internals")]
     pub fn open(spec: &str, mut options: Options, config_text: String) -> Result<Self, crate::log::LogError> {
         let source = options.open_source(spec, &options.archive_access())?;
-        source.unpack_in(options.unpack_room());
+        source.unpack_in(options.cache.unpack_room());
         Ok(Self::of(source, options, config_text))
     }
 
     /// Shows the partitions of an open source.
     #[cfg(feature = "internals")]
     pub fn of(source: Catalog, options: Options, config_text: String) -> Self {
-        Self::showing(OpenedSource::new(source, options), config_text)
+        Self::showing(Opened::new(source, options), config_text)
     }
 
-    pub(crate) fn showing(opened: OpenedSource, config_text: String) -> Self {
-        let OpenedSource { source, options, cluster, coordinators, views, signal, watch } = opened;
+    pub(crate) fn showing(opened: Opened, config_text: String) -> Self {
         let process = std::fs::metadata("/proc/self").ok();
         let (uid, gid) = process.map_or((0, 0), |meta| (meta.uid(), meta.gid()));
         Self {
-            cluster,
-            coordinators,
-            views,
-            source,
             config_text,
             started: SystemTime::now(),
             rights: Rights::new(Owner::only(uid, gid)),
             names: Names::default(),
             profiles: Profiles::default(),
             not_text: NotText::default(),
-            contents: ContentCache::new(options.of_source().limits),
-            open_files: OpenFiles::new(signal.clone()),
+            contents: ContentCache::new(opened.options.of_source().limits),
+            open_files: OpenFiles::new(opened.signal.clone()),
             writing: OnceLock::new(),
             topic_counts: Topics::default(),
             silences: Silences::default(),
-            watch,
-            signal,
-            options,
+            opened,
         }
-    }
-
-    pub(crate) fn opened(&self) -> Opened<'_> {
-        let Self { source, options, cluster, coordinators, views, signal, watch, .. } = self;
-        Opened { source, options, cluster, coordinators, views, signal, watch }
     }
 
     /// Begins a call, which lists the source again.
     pub(crate) fn call(&self) -> Call<'_> {
         let (started, is_writable, listed) = (self.started, self.is_writable(), Listed::default());
-        Call { opened: self.opened(), started, is_writable, listed }
+        Call { opened: &self.opened, started, is_writable, listed }
     }
 
     pub(super) fn resolver<'a>(&'a self, call: &'a Call<'a>) -> Resolver<'a> {
@@ -148,11 +126,6 @@ impl Fs {
         self.writing.get().is_some()
     }
 
-    /// Returns the current configs of a topic.
-    pub fn configs_of(&self, topic: &str) -> TopicConfigs {
-        self.opened().configs_of(topic)
-    }
-
     /// Returns who may list each directory that SOURCE names. Directories that don't answer are left out.
     pub fn readers(&self) -> Vec<Readers> {
         self.rights.readers(&self.call())
@@ -166,11 +139,6 @@ impl Fs {
     /// Returns the formats. Their extensions are valid in names.
     pub fn formats(&self) -> &Formats {
         &self.options.formats
-    }
-
-    /// Returns the options of a topic.
-    pub fn of_topic(&self, topic: &str) -> Arc<OfTopic> {
-        self.views.of_topic(&self.options, topic)
     }
 
     /// Returns the lasting state of a partition.

@@ -8,7 +8,7 @@ use crate::fs::call::Call;
 use crate::fs::names::node::{Item, Node, RecordsKind};
 use crate::log::LogError;
 use crate::log::partition::look_at_all;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::hints::{OF_DECODED_KEY, OF_KEY};
 use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
@@ -25,13 +25,13 @@ pub(super) fn begin_indexing(call: &Call<'_>, logs: &[Rc<Snapshot>]) -> Result<O
     if logs.iter().any(|log| log.has_met_decodable_keys()) {
         return Ok(Some(step.advising(OF_DECODED_KEY)));
     }
-    let can_narrow = logs.len() > 1 && call.options.client.key_partitioner.is_none();
+    let can_narrow = logs.len() > 1 && call.options.reading.key_partitioner.is_none();
     Ok(Some(if can_narrow { step.advising(OF_KEY) } else { step }))
 }
 
 /// Returns the size of some offsets in logs, without reading them. A cluster's user may not learn any size, so there it counts offsets.
 fn extent(logs: &[(&Snapshot, Range<Offset>)]) -> Total {
-    if !logs.iter().any(|(log, _)| log.partition.makes_segments()) {
+    if !logs.iter().any(|(log, _)| log.partition.is_live()) {
         let bytes =
             logs.iter().flat_map(|(log, offsets)| estimates::stored(log, offsets)).map(|(bytes, _)| bytes);
         return Total::ScannedBytes(bytes.fold(0, u64::saturating_add));

@@ -29,7 +29,7 @@ use crate::fs::open_files::handles::{Content, Handle, Read};
 use crate::fs::open_files::name_followers::{Course, report_change, resumed};
 use crate::fs::open_files::waiting::{IsWanted, NEAR_BYTES};
 use crate::fs::renewal;
-use crate::log::source::on_demand::{Visit, set_caller};
+use crate::log::source::live::{Visit, set_caller};
 use crate::storage::files::page_cache::PageCache;
 use crate::threads::allowance::{self, Allowance, Entered};
 use crate::view::caches::reply_bytes::ReplyBytes;
@@ -86,7 +86,7 @@ impl Fs {
             return Ok(self.add_handle(&call, ino, node, text));
         }
         let reservations = &self.names.reservations;
-        if call.source.on_demand().is_some() && renewal::is_file_of_partitions(&node) {
+        if call.source.live().is_some() && renewal::is_file_of_partitions(&node) {
             renewal::forget_outdated(self, &call, &node);
             renewal::reserve_for_opening(self, &call, caller, &node);
         }
@@ -480,7 +480,7 @@ impl Fs {
 
     /// Returns the record of a file that has extended attributes; `None` for other files, or unless `is_needed`.
     fn record_with_xattrs(&self, ino: u64, is_needed: bool) -> Result<Option<Arc<RecordContent>>, FsError> {
-        if self.options.noxattr {
+        if self.options.reading.noxattr {
             return Err(FsError::NoAttributes);
         }
         let node = is_needed.then(|| self.names.inodes.get(ino)).transpose()?;

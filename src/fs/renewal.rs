@@ -22,7 +22,7 @@ use crate::units::{Offset, PartitionId};
 /// Drops the records of a file, or of the files in a directory, that were damaged or may be compacted. They stay as they are while any
 /// program has a file of the topic open, or is about to open one.
 pub(super) fn forget_outdated(fs: &Fs, call: &Call<'_>, node: &Node) {
-    let Some(topic) = node.topic().filter(|_| call.source.on_demand().is_some()) else { return };
+    let Some(topic) = node.topic().filter(|_| call.source.live().is_some()) else { return };
     let of_topic = call.of_topic(topic);
     let _one_at_a_time = of_topic.renewal.lock();
     // An `open` ends its reservation after it has added its handle.
@@ -48,9 +48,9 @@ pub(super) fn reserve_for_opening(fs: &Fs, call: &Call<'_>, caller: u32, node: &
 /// # Errors
 /// If the cluster doesn't answer.
 pub(super) fn settle_lost_records(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<(), FsError> {
-    let Some(topic) = node.topic().filter(|_| call.source.on_demand().is_some()) else { return Ok(()) };
+    let Some(topic) = node.topic().filter(|_| call.source.live().is_some()) else { return Ok(()) };
     let selected = offsets_of(fs, call, node);
-    let Some(history) = selected.first().and_then(|(partition, _)| partition.history()) else {
+    let Some(history) = selected.first().and_then(|(partition, _)| partition.live()) else {
         return Ok(());
     };
     let wants = Vec::from_iter(selected.iter().map(|(partition, offsets)| (&***partition, offsets.clone())));

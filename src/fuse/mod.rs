@@ -38,7 +38,7 @@ use fuser::{Errno, FileHandle, INodeNo, LockOwner, LockType, ReplyEmpty, Request
 use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::locks::{Lock, LockFamily};
-use crate::log::source::on_demand::set_caller;
+use crate::log::source::live::set_caller;
 use crate::threads::allowance::Allowance;
 use backing::Backing;
 use calls::{call, count_refusal, count_request, guard};
@@ -114,7 +114,7 @@ impl Adapter {
         count_request(operation);
         let work = move |fs: &Arc<Fs>, answer: Answer<R>| {
             set_caller(caller);
-            let _allowance = Allowance::new(fs.options.client.download_limit, answer.caller()).enter();
+            let _allowance = Allowance::new(fs.options.reading.download_limit, answer.caller()).enter();
             if finish_look_up(fs, caller, operation, ino.0, &answer) {
                 work(fs, answer);
             }

@@ -29,7 +29,7 @@ pub(super) struct GroupOffsets {
     pub(super) may_lack_groups: bool,
 }
 
-pub(super) fn read(opened: Opened<'_>) -> GroupOffsets {
+pub(super) fn read(opened: &Opened) -> GroupOffsets {
     if let Some(run) = opened.source.backup() {
         let topics = &run.topics;
         let by_topic =
@@ -41,7 +41,7 @@ pub(super) fn read(opened: Opened<'_>) -> GroupOffsets {
     let mut offsets = read_once(opened);
     // The first reading may itself have waited that long for a former coordinator.
     let deadline = Instant::now() + HANDOVER_TIME;
-    let Some(cluster) = opened.source.services().coordinators else { return offsets };
+    let Some(cluster) = opened.source.brokers() else { return offsets };
     let mut pauses = Pauses::new();
     while !offsets.faults.is_empty()
         && pauses.sleep_before(deadline, &"the offsets of some groups can't be read yet")
@@ -59,7 +59,7 @@ pub(super) fn read(opened: Opened<'_>) -> GroupOffsets {
     offsets
 }
 
-fn read_once(opened: Opened<'_>) -> GroupOffsets {
+fn read_once(opened: &Opened) -> GroupOffsets {
     let mut offsets = GroupOffsets { may_lack_groups: true, ..GroupOffsets::default() };
     match groups::read(opened, None) {
         Ok(mut groups) => {

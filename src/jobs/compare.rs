@@ -60,7 +60,7 @@ struct Digests<'a> {
 }
 
 pub(crate) fn compare(
-    sources: [Opened<'_>; 2],
+    sources: [&Opened; 2],
     pairs: &[[Arc<PartitionView>; 2]],
     observer: Observer<'_>,
 ) -> anyhow::Result<Vec<Compared>> {
@@ -98,7 +98,7 @@ pub(crate) fn compare(
 
 /// Reads the `unequal` pairs again. Each comes with its index and the ends of its hashes.
 fn examine(
-    sources: [Opened<'_>; 2],
+    sources: [&Opened; 2],
     pairs: &[[Arc<PartitionView>; 2]],
     unequal: Vec<(usize, [Offset; 2])>,
     all: &mut [Compared],
@@ -135,7 +135,7 @@ fn examine(
 
 /// Returns the current offsets of partitions, each with the cleanup of its topic.
 fn plan_again<'a>(
-    opened: Opened<'_>,
+    opened: &Opened,
     views: impl Iterator<Item = &'a Arc<PartitionView>>,
     observer: Observer<'_>,
 ) -> anyhow::Result<Vec<(Plan, Cleanup)>> {
@@ -145,7 +145,7 @@ fn plan_again<'a>(
     );
     let descriptions = describe(opened, &topics).all;
     let cleanups: HashMap<_, _> = topics.into_iter().zip(descriptions.iter().map(Cleanup::of)).collect();
-    if opened.source.services().brokers.is_some() && cleanups.values().any(Option::is_none) {
+    if opened.source.brokers().is_some() && cleanups.values().any(Option::is_none) {
         observer.warn("without the ACL DESCRIBE_CONFIGS, retention and compaction look like a difference");
     }
     let mut plans = Vec::new();
@@ -181,7 +181,7 @@ fn first_difference(
 
 impl<'a> Digests<'a> {
     fn plan<'b>(
-        opened: Opened<'_>,
+        opened: &Opened,
         views: impl Iterator<Item = &'b Arc<PartitionView>>,
         observer: Observer<'a>,
     ) -> (Self, Vec<Piece>) {

@@ -38,8 +38,7 @@ pub(super) fn is_replaced(
     };
     let current = LastBatch::of(&found.header);
     // Files keep their batches, but a service may send the same records in another one.
-    if let Some(saved) =
-        last.record_crc.filter(|_| snapshot.partition.makes_segments() && current.crc != last.crc)
+    if let Some(saved) = last.record_crc.filter(|_| snapshot.partition.is_live() && current.crc != last.crc)
         && let Some(now) = recut::checksum_at(
             &Batch { bytes: &found.bytes, header: found.header },
             offset,
@@ -62,8 +61,8 @@ pub(super) fn batch_before(snapshot: &Snapshot, next: Offset) -> Result<Option<L
 }
 
 /// Returns the text that tells a topic from an earlier one of its name; `None` before Kafka 2.8.
-pub(super) fn topic_id(opened: Opened<'_>, partition: &Partition) -> Option<String> {
-    let id = match opened.source.services().brokers {
+pub(super) fn topic_id(opened: &Opened, partition: &Partition) -> Option<String> {
+    let id = match opened.source.brokers() {
         Some(cluster) => cluster.last_metadata().topic(&partition.name.topic)?.id,
         None => topics::topic_id(partition.origin.directory()?),
     };
@@ -71,10 +70,8 @@ pub(super) fn topic_id(opened: Opened<'_>, partition: &Partition) -> Option<Stri
 }
 
 /// A cluster stays the same under another address, and a directory under another spelling.
-pub(super) fn source_identity(opened: Opened<'_>) -> String {
-    if let Some(id) =
-        opened.source.services().brokers.and_then(|cluster| cluster.last_metadata().cluster_id.clone())
-    {
+pub(super) fn source_identity(opened: &Opened) -> String {
+    if let Some(id) = opened.source.brokers().and_then(|cluster| cluster.last_metadata().cluster_id.clone()) {
         return format!("cluster {id}");
     }
     let absolute = |place: &str| {

@@ -30,12 +30,12 @@ impl Descriptions {
 }
 
 /// A live cluster is asked once for all topics.
-pub(super) fn describe(opened: Opened<'_>, topics: &[&str]) -> Descriptions {
+pub(super) fn describe(opened: &Opened, topics: &[&str]) -> Descriptions {
     let tree = opened.source.tree();
     let mut found = Descriptions::default();
-    let Some(cluster) = opened.source.services().brokers else {
+    let Some(cluster) = opened.source.brokers() else {
         for topic in topics {
-            let known = Some(tree.described(opened.cluster, topic)).filter(|known| known.id.is_some());
+            let known = Some(tree.described(&opened.cluster, topic)).filter(|known| known.id.is_some());
             let noted = || tree.numbered(topic).next()?.noted(|note| note.description.replicas);
             let replicas = opened.cluster.now().replicas(topic, 0).or_else(noted);
             found.add(topic_gaps::partition_count(opened, &tree, topic), replicas, known);

@@ -11,10 +11,9 @@ use crate::format::names;
 use crate::jobs::refused_configs;
 use crate::log::metadata::{self, ClusterConfigs, TopicInCluster};
 use crate::log::notes::{Notes, TopicNote};
-use crate::log::source::services::TopicConfigs as _;
 use crate::opened::options::topic_configs::TopicConfigs;
 use crate::opened::options::topic_options::TopicPattern;
-use crate::opened::source::OpenedSource;
+use crate::opened::source::Opened;
 use crate::opened::writers::cluster_of;
 use crate::opened::writers::{chosen_config, replicas_warning};
 use crate::reader::opening;
@@ -54,7 +53,7 @@ pub(crate) struct LazySource {
     spec: String,
     config: Config,
     /// It must stay open as long as its schemas are read.
-    opened: OnceLock<Result<Arc<OpenedSource>, String>>,
+    opened: OnceLock<Result<Arc<Opened>, String>>,
 }
 
 impl LazySource {
@@ -62,7 +61,7 @@ impl LazySource {
         Arc::new(Self { spec: spec.to_owned(), config: config.clone(), opened: OnceLock::new() })
     }
 
-    pub(crate) fn get(&self) -> Result<Arc<OpenedSource>, String> {
+    pub(crate) fn get(&self) -> Result<Arc<Opened>, String> {
         self.opened
             .get_or_init(|| {
                 opening::open(&self.spec, &self.config).map(Arc::new).map_err(|error| error.to_string())
@@ -115,12 +114,12 @@ impl<'a> Destination<'a> {
     /// Returns the configuration of a topic without the user's options.
     pub(crate) fn own_configs(&self, topic: &str) -> TopicInCluster {
         match &self.cluster {
-            Some(remote) => remote.cluster.topic(topic),
+            Some(remote) => TopicInCluster::ask(&remote.cluster, topic),
             None => self.stored_metadata.of_topic(topic),
         }
     }
 
-    pub(crate) fn open_for_reading(&self) -> anyhow::Result<Arc<OpenedSource>> {
+    pub(crate) fn open_for_reading(&self) -> anyhow::Result<Arc<Opened>> {
         let opened = opening::open_uncached(self.spec, self.config)?;
         opened.source.keep_first_copies();
         Ok(Arc::new(opened))
@@ -207,7 +206,7 @@ impl<'a> Destination<'a> {
         if new.replicas.is_some_and(|replicas| replicas > 1) {
             bail!("--replicas: a data directory holds one replica");
         }
-        if cluster_of(directory).is_some() && !self.config.options.allow_cluster_topics {
+        if cluster_of(directory).is_some() && !self.config.options.appending.allow_cluster_topics {
             bail!(
                 "can't create the topic in a cluster's data directory: the broker would treat it as stray. \
                  Use an empty directory, or force it with -o allow_cluster_topics"
@@ -227,7 +226,7 @@ impl<'a> Destination<'a> {
 
     /// Whether the user wants a cluster's own default for this setting of a topic.
     pub(super) fn omits(&self, topic: &str, config: &str) -> bool {
-        self.config.options.omitted_configs.iter().any(|entry| match entry.split_once(':') {
+        self.config.options.appending.omitted_configs.iter().any(|entry| match entry.split_once(':') {
             Some((topics, name)) => {
                 name == config && TopicPattern::parse(topics).is_ok_and(|topics| topics.matches(topic))
             }

@@ -54,7 +54,7 @@ struct Writer<'a> {
 }
 
 pub(crate) fn run(
-    opened: Opened<'_>,
+    opened: &Opened,
     mut plan: Plan,
     request: &Request<'_>,
     observer: Observer<'_>,
@@ -100,7 +100,7 @@ pub(crate) fn run(
 }
 
 fn write(
-    opened: Opened<'_>,
+    opened: &Opened,
     job: &Job,
     plan: plan::Plan,
     options: Options,

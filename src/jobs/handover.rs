@@ -31,8 +31,8 @@ enum Coordinators {
 }
 
 /// `earlier` are the groups of the previous run.
-pub(super) fn read(opened: Opened<'_>, earlier: &BTreeSet<&String>) -> GroupOffsets {
-    let Some(cluster) = opened.source.services().coordinators else { return commits::read(opened) };
+pub(super) fn read(opened: &Opened, earlier: &BTreeSet<&String>) -> GroupOffsets {
+    let Some(cluster) = opened.source.brokers() else { return commits::read(opened) };
     let cluster = cluster.with_timeout(HANDOVER_TIME);
     let deadline = Instant::now() + SETTLING_TIME;
     let mut pauses = Pauses::new();

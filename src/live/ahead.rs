@@ -101,7 +101,7 @@ impl Shared {
         (self.ahead_bytes() / (3 * partitions.max(1) as u64)).clamp(MIN_FETCH_BYTES, MAX_FETCH_BYTES)
     }
 
-    /// See [`OnDemand::fetch`](crate::log::source::on_demand::OnDemand::fetch).
+    /// See [`LiveSource::fetch`](crate::log::source::live::LiveSource::fetch).
     pub(super) fn fetch(
         self: &Arc<Self>,
         partition: &Arc<ClusterPartition>,
@@ -176,7 +176,7 @@ impl Shared {
         self.cluster.settings().timeout.saturating_sub(since.elapsed())
     }
 
-    /// See [`OnDemand::read_on`](crate::log::source::on_demand::OnDemand::read_on).
+    /// See [`LiveSource::read_on`](crate::log::source::live::LiveSource::read_on).
     pub(super) fn read_on(self: &Arc<Self>, partition: &Arc<ClusterPartition>, offsets: &Range<Offset>) {
         self.expect_reader(partition, offsets);
         self.enter_run(partition, offsets);
@@ -231,7 +231,7 @@ impl Shared {
         self.queue(Work::Records, partitions.into_iter().filter(has_new_want));
     }
 
-    /// See [`OnDemand::announce`](crate::log::source::on_demand::OnDemand::announce).
+    /// See [`LiveSource::announce`](crate::log::source::live::LiveSource::announce).
     pub(super) fn announce(self: &Arc<Self>, mut wants: Vec<(Arc<ClusterPartition>, Range<Offset>)>) {
         wants.retain(|(partition, offsets)| {
             offsets.start < offsets.end.min(partition.state.lock().offsets().end)

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::log::source::on_demand::ProgramRequest;
+use crate::log::source::live::ProgramRequest;
 use crate::units::PartitionId;
 
 /// A program that has paused for this long counts as a new one.

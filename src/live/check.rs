@@ -11,7 +11,7 @@ use siphasher::sip::SipHasher13;
 
 use crate::format::batch::{Batch, Decoder, Limits, Prefix};
 use crate::format::occupancy::Occupancy;
-use crate::log::source::on_demand::HEAD_LEN;
+use crate::log::source::live::HEAD_LEN;
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// The conditions that the batches of a Fetch answer are checked against.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::live::runs::{Run, Runs, Stored};
-use crate::log::source::on_demand::MAX_UNCACHED_PARTITIONS;
+use crate::log::source::live::MAX_UNCACHED_PARTITIONS;
 use crate::storage::cache::DiskCache;
 use crate::units::Offset;
 

@@ -1,19 +1,13 @@
 //! Validates what is known of a log from earlier reads, for the index of keys and for tables.
 
 use std::collections::BTreeMap;
-use std::hash::{Hash, Hasher};
 use std::io;
-use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
-
-use roaring::RoaringTreemap;
-use siphasher::sip128::{Hasher128, SipHasher13};
+use std::time::Instant;
 
 use crate::client::{FetchOptions, FetchPosition};
 use crate::format::batch::Prefix;
 use crate::live::check::{LastBatch, hash};
-use crate::live::compaction::Sighting;
 use crate::live::failures::Failure;
 use crate::live::offsets::Patience;
 use crate::live::partition::ClusterPartition;
@@ -21,19 +15,17 @@ use crate::live::runs::Replica;
 use crate::live::shared::Shared;
 use crate::live::validation::{Claim, Evidence};
 use crate::log::LogError;
-use crate::log::source::on_demand::{KnownCompaction, LogHistory, Recheck, SeenBatch};
-use crate::log::source::{PartitionInfo, SegmentId};
+use crate::log::source::PartitionInfo;
+use crate::log::source::live::SeenBatch;
 use crate::net::retry::Pauses;
-use crate::units::{Offset, Timestamp};
+use crate::units::Timestamp;
 
-impl LogHistory for Arc<Shared> {
-    fn lasting_id(&self, info: &PartitionInfo) -> Option<SegmentId> {
-        let mut hasher = SipHasher13::new();
-        (self.partition(info).topic.store.folder.as_ref()?, &info.name).hash(&mut hasher);
-        Some(SegmentId(hasher.finish128().as_bytes()))
-    }
-
-    fn confirm(&self, batches: &[(&PartitionInfo, SeenBatch)]) -> Result<Vec<bool>, LogError> {
+impl Shared {
+    /// See [`LiveSource::confirm`](crate::log::source::live::LiveSource::confirm).
+    pub(super) fn confirm_batches(
+        self: &Arc<Self>,
+        batches: &[(&PartitionInfo, SeenBatch)],
+    ) -> Result<Vec<bool>, LogError> {
         let batches = Vec::from_iter(batches.iter().map(|(info, batch)| (self.partition(info), *batch)));
         let mut verdicts = vec![None; batches.len()];
         let count_open =
@@ -43,7 +35,8 @@ impl LogHistory for Arc<Shared> {
         Ok(verdicts.into_iter().flatten().collect())
     }
 
-    fn find_replicas(&self, partitions: &[&PartitionInfo]) {
+    /// See [`LiveSource::find_replicas`](crate::log::source::live::LiveSource::find_replicas).
+    pub(super) fn find_replicas(self: &Arc<Self>, partitions: &[&PartitionInfo]) {
         if self.cluster.settings().rack.is_none() {
             return;
         }
@@ -65,48 +58,6 @@ impl LogHistory for Arc<Shared> {
         }
     }
 
-    fn compaction(&self, info: &PartitionInfo) -> KnownCompaction {
-        let partition = self.partition(info);
-        let Some(replica) = self.replica_of(&partition) else { return KnownCompaction::default() };
-        let state = partition.state.lock();
-        let log_end = state.compaction.sighting.map(|_| state.compaction.log_end);
-        let is_mixed = log_end.is_some() && state.runs.iter().any(|run| run.is_compacted_elsewhere(replica));
-        let mut hasher = SipHasher13::new();
-        (replica, is_mixed).hash(&mut hasher);
-        KnownCompaction { origin: hasher.finish(), is_mixed, log_end }
-    }
-
-    fn last_seen_stable(&self, info: &PartitionInfo) -> Option<Offset> {
-        self.partition(info).state.lock().answers.stable.map(|(stable, _)| stable)
-    }
-
-    fn note_missing(&self, info: &PartitionInfo, last_missing: Offset) {
-        let partition = self.partition(info);
-        if let Some(replica) = self.replica_of(&partition) {
-            let sighting = Sighting { last_missing, time: SystemTime::now(), replica };
-            partition.state.lock().compaction.note(sighting, last_missing);
-        }
-    }
-
-    fn removed_among(
-        &self,
-        logs: &[(&PartitionInfo, &RoaringTreemap)],
-        recheck: Recheck,
-    ) -> Result<Vec<RoaringTreemap>, LogError> {
-        self.find_removed(logs, recheck)
-            .map_err(|failure| failure.into_error(&self.path, "check for deleted keys"))
-    }
-
-    fn settle_lost_runs(
-        &self,
-        wants: &[(&PartitionInfo, Range<Offset>)],
-        used_from: &dyn Fn(&PartitionInfo) -> Offset,
-    ) -> Result<(), LogError> {
-        self.settle_lost(wants, used_from).map_err(|failure| failure.into_error(&self.path, "fetch"))
-    }
-}
-
-impl Shared {
     /// Repeats `round` until no item is open. An answer may have no room for all partitions, so only a time without progress is an error.
     pub(super) fn repeat_while_open<T>(
         &self,
@@ -132,7 +83,7 @@ impl Shared {
     }
 
     /// Returns `None` until the partition's offsets are known.
-    fn replica_of(&self, partition: &ClusterPartition) -> Option<Replica> {
+    pub(super) fn replica_of(&self, partition: &ClusterPartition) -> Option<Replica> {
         let term = partition.state.lock().bounds?.term;
         Some(partition.replica_in(term, &self.cluster))
     }

@@ -46,6 +46,7 @@ mod following;
 mod held;
 mod history;
 mod intake;
+mod live_source;
 mod log_end;
 mod lost;
 mod offsets;
@@ -74,7 +75,6 @@ pub(crate) use address::settings_of;
 pub(crate) use address::{names_cluster, registry_of, settings_with};
 pub(crate) use failures::failure;
 
-use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -92,8 +92,7 @@ use crate::live::partition::{Bounds, ClusterPartition, Listed};
 use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::log::LogError;
-use crate::log::source::on_demand::{Detail, Freshness, Lasting, OnDemand, Reads, UnlistedRuns, Visit};
-use crate::log::source::services::Services;
+use crate::log::source::live::{Freshness, LiveSource};
 use crate::log::source::spec::not_a_source;
 use crate::log::source::{
     Bound, FileState, KnownBound, OpenFile, PartitionInfo, PartitionList, ReadCost, SegmentInfo, Source,
@@ -101,7 +100,7 @@ use crate::log::source::{
 };
 use crate::storage::files::unpacked::Room;
 use crate::storage::watch::{Watch, Watched};
-use crate::units::{LeaderEpoch, Offset, Position, Timestamp};
+use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// A live cluster, or the replicas on one of its brokers.
 #[derive(Debug)]
@@ -289,20 +288,8 @@ impl Source for ClusterSource {
         ReadCost::Range
     }
 
-    fn services(&self) -> Services<'_> {
-        Services {
-            unlisted_runs: Some(self),
-            history: Some(&self.shared),
-            ..Services::from_brokers(&self.shared.cluster)
-        }
-    }
-
-    fn on_demand(&self) -> Option<&dyn OnDemand> {
+    fn live(&self) -> Option<&dyn LiveSource> {
         Some(self)
-    }
-
-    fn makes_segments(&self) -> bool {
-        true
     }
 
     fn is_local(&self, segment: &SegmentInfo) -> bool {
@@ -318,117 +305,5 @@ impl Source for ClusterSource {
 
     fn expire(&self, idle: Duration) {
         self.shared.cache.close_after(idle);
-    }
-}
-
-impl UnlistedRuns for ClusterSource {
-    fn end_of(&self, segment: &SegmentInfo) -> Option<Offset> {
-        let (partition, Part::Run(run)) = self.part(segment)? else { return None };
-        let is_whole =
-            partition.state.lock().runs.get(run.from).is_some_and(|kept| kept.number == run.number);
-        is_whole.then(|| run.extent().next)
-    }
-
-    fn take_dropped(&self, info: &PartitionInfo) -> Option<(Offset, Offset)> {
-        self.shared.partition(info).state.lock().runs.last_dropped.take()
-    }
-
-    fn position_before(&self, segment: &SegmentInfo, offset: Offset) -> Option<Position> {
-        let (_, Part::Run(run)) = self.part(segment)? else { return None };
-        run.position_before(&self.shared.cache, offset)
-    }
-
-    fn list_all(&self, info: &PartitionInfo, lasting: Lasting) {
-        let partition = self.shared.partition(info);
-        let mut state = partition.state.lock();
-        state.version += u64::from(state.runs.list_all(lasting));
-    }
-}
-
-impl OnDemand for ClusterSource {
-    fn fetch(&self, info: &PartitionInfo, offsets: Range<Offset>) -> Result<(), LogError> {
-        let partition = self.shared.partition(info);
-        self.shared.fetch(&partition, &offsets).map_err(|failure| partition.error(failure, "fetch"))
-    }
-
-    fn read_on(&self, info: &PartitionInfo, offsets: Range<Offset>) {
-        self.shared.read_on(&self.shared.partition(info), &offsets);
-    }
-
-    fn announce(&self, wants: &[(&PartitionInfo, Range<Offset>)]) {
-        self.shared.announce(
-            wants.iter().map(|(info, offsets)| (self.shared.partition(info), offsets.clone())).collect(),
-        );
-    }
-
-    fn look_at_all(&self, partitions: &[&PartitionInfo], detail: Detail) {
-        self.shared.look_at_all(
-            &partitions.iter().map(|info| self.shared.partition(info)).collect::<Vec<_>>(),
-            detail,
-        );
-    }
-
-    fn confirm_end(&self, info: &PartitionInfo) -> Result<(), LogError> {
-        let partition = self.shared.partition(info);
-        let answer = self.shared.ask(&partition, Question::Bounds, Patience::Full);
-        answer.map(drop).map_err(|failure| partition.error(failure, "ask for offsets"))
-    }
-
-    fn forget_end(&self, info: &PartitionInfo) {
-        self.shared.partition(info).state.lock().forgotten_at = Some(Instant::now());
-    }
-
-    fn unanswered(&self, info: &PartitionInfo) -> Vec<Range<Offset>> {
-        self.shared.partition(info).state.lock().unanswered.clone()
-    }
-
-    fn truncations(&self, info: &PartitionInfo, skipped: usize) -> Vec<Offset> {
-        self.shared.partition(info).state.lock().truncations.get(skipped..).unwrap_or_default().to_vec()
-    }
-
-    fn forget_outdated(&self, info: &PartitionInfo) {
-        let forget = |partition: &ClusterPartition| {
-            let lost = if self.shared.can_restore_runs() { HashSet::new() } else { partition.lost_runs() };
-            partition.forget_outdated(&self.shared.cluster, &lost)
-        };
-        if forget(&self.shared.partition(info)) {
-            // The other partitions are probably as old, and only those without runs are fetched ahead.
-            for other in self.shared.partitions_of(Some(&info.name.topic)) {
-                forget(&other);
-            }
-        }
-    }
-
-    fn begin_scan(&self) {
-        self.shared.is_scan.store(true, Ordering::Relaxed);
-        self.shared.cache.limit_to_share();
-    }
-
-    fn expect_reads(&self, reads: Reads) {
-        self.shared.reads_once.store(reads == Reads::Once, Ordering::Relaxed);
-    }
-
-    fn bypass_cache(&self) {
-        self.shared.cache.bypass();
-    }
-
-    fn release(&self, info: &PartitionInfo, offsets: Range<Offset>) {
-        let partition = self.shared.partition(info);
-        let mut state = partition.state.lock();
-        state.version += u64::from(state.runs.release(&offsets));
-        if self.shared.skips_cache() {
-            held::free_passed(&state.runs, offsets.end);
-        }
-    }
-
-    fn estimated_len(&self, segment: &SegmentInfo) -> u64 {
-        self.part(segment).map_or(0, |(partition, part)| match part {
-            Part::Run(run) => run.extent().len,
-            Part::Missing(offsets) => partition.state.lock().runs.estimate(&offsets),
-        })
-    }
-
-    fn note_visit(&self, visit: Visit<'_>) {
-        self.shared.walks.note(visit);
     }
 }

@@ -19,7 +19,7 @@ use crate::live::queues::Work;
 use crate::live::shared::Shared;
 use crate::live::walks::{Reach, Walk};
 use crate::log::source::TimeAnswer;
-use crate::log::source::on_demand::{Detail, Freshness, caller, request};
+use crate::log::source::live::{Detail, Freshness, caller, request};
 use crate::net::retry;
 use crate::units::{Offset, Timestamp};
 
@@ -247,7 +247,7 @@ impl Shared {
         }
     }
 
-    /// See [`OnDemand::look_at_all`](crate::log::source::on_demand::OnDemand::look_at_all).
+    /// See [`LiveSource::look_at_all`](crate::log::source::live::LiveSource::look_at_all).
     pub(super) fn look_at_all(self: &Arc<Self>, partitions: &[Arc<ClusterPartition>], detail: Detail) {
         let Some(first) = partitions.first() else { return };
         first.topic.note_question(None);

@@ -23,7 +23,7 @@ use crate::live::queues::Work;
 use crate::live::shared::Shared;
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::PartitionInfo;
-use crate::log::source::on_demand::Recheck;
+use crate::log::source::live::Recheck;
 use crate::threads::allowance;
 use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
@@ -45,7 +45,7 @@ struct Job<'a> {
 }
 
 impl Shared {
-    /// See [`LogHistory::removed_among`](crate::log::source::on_demand::LogHistory::removed_among).
+    /// See [`LiveSource::removed_among`](crate::log::source::live::LiveSource::removed_among).
     pub(super) fn find_removed(
         self: &Arc<Self>,
         logs: &[(&PartitionInfo, &RoaringTreemap)],

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::client::BrokerId;
 use crate::format::batch::Header;
 use crate::live::check::{Checked, LastBatch, entries, fingerprint};
-use crate::log::source::on_demand::Lasting;
+use crate::log::source::live::Lasting;
 use crate::storage::cache::{DiskCache, Entry, Holding};
 use crate::threads::allowance;
 use crate::units::{LeaderEpoch, Offset, Position};
@@ -181,7 +181,7 @@ impl Run {
         self.read(cache, &mut bytes, 0).ok()?.then_some(bytes)
     }
 
-    /// See [`UnlistedRuns::position_before`](crate::log::source::on_demand::UnlistedRuns::position_before).
+    /// See [`LiveSource::position_before`](crate::log::source::live::LiveSource::position_before).
     pub(super) fn position_before(&self, cache: &DiskCache, offset: Offset) -> Option<Position> {
         let extent = self.extent();
         // A reader has to meet damage to report it.
@@ -238,7 +238,7 @@ pub(super) struct Runs {
     /// Where the listed runs begin. The one that was used longest ago comes first.
     recent: VecDeque<Offset>,
     lists_all: Lasting,
-    /// See [`UnlistedRuns::take_dropped`](crate::log::source::on_demand::UnlistedRuns::take_dropped).
+    /// See [`LiveSource::take_dropped`](crate::log::source::live::LiveSource::take_dropped).
     pub(super) last_dropped: Option<(Offset, Offset)>,
 }
 

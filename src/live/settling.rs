@@ -33,7 +33,7 @@ struct Budget {
 }
 
 impl Shared {
-    /// See [`LogHistory::settle_lost_runs`](crate::log::source::on_demand::LogHistory::settle_lost_runs).
+    /// See [`LiveSource::settle_lost_runs`](crate::log::source::live::LiveSource::settle_lost_runs).
     pub(super) fn settle_lost(
         self: &Arc<Self>,
         wants: &[(&PartitionInfo, Range<Offset>)],

@@ -37,9 +37,9 @@ pub(super) struct Shared {
     pub(super) sizes: Arc<Sizes>,
     /// Set when the source is dropped, so that nothing more is fetched ahead.
     pub(super) is_closed: AtomicBool,
-    /// See [`OnDemand::begin_scan`](crate::log::source::on_demand::OnDemand::begin_scan).
+    /// See [`LiveSource::begin_scan`](crate::log::source::live::LiveSource::begin_scan).
     pub(super) is_scan: AtomicBool,
-    /// See [`Reads::Once`](crate::log::source::on_demand::Reads::Once).
+    /// See [`Reads::Once`](crate::log::source::live::Reads::Once).
     pub(super) reads_once: AtomicBool,
     pub(super) held: Held,
     /// Set once a broker has sent the same records in other batches, see [`recut`](super::recut).

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::log::source::on_demand::{Visit, caller};
+use crate::log::source::live::{Visit, caller};
 
 /// A walk ends after a pause of this length.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -205,8 +205,7 @@ impl Partition {
         let listed = self.last_listed()?;
         let (version, old) = (version?, listed.version?);
         let is_fresh = !old.is_young || listed.at.elapsed() < TIME_GRAIN;
-        let is_whole =
-            || self.makes_segments() || listed.segments.last().is_none_or(|active| active.is_unchanged());
+        let is_whole = || self.is_live() || listed.segments.last().is_none_or(|active| active.is_unchanged());
         let is_current = version.number == old.number
             && is_fresh
             && is_whole()
@@ -242,15 +241,14 @@ impl Partition {
         if self.has_far_files() {
             Segment::check_when_opened(&segments);
         }
-        let unlisted_end = |old: &Segment| self.unlisted_runs()?.end_of(old);
+        let unlisted_end = |old: &Segment| self.live()?.end_of(old);
         let present: HashSet<SegmentId> = files.iter().map(|file| file.id).collect();
         let kept: HashSet<SegmentUid> = segments.iter().map(|segment| segment.uid).collect();
         for gone in old.iter().filter(|old| !present.contains(&old.id) && !old.is_missing()) {
             // Retention may close the active segment and delete it at once, together with later ones. Its bound must
             // not cover those, or its readers would skip them without an error.
             let next = || segments.iter().find(|segment| segment.base > gone.base);
-            if gone.is_active() && self.makes_segments() && (self.is_fetched_on_demand() || next().is_some())
-            {
+            if gone.is_active() && self.is_live() {
                 // A fetched segment raises its bound to the end of its last batch. A cluster reports its truncations, so readers that
                 // have all of the segment can go on.
                 gone.set_next_segment_offset(unlisted_end(gone).unwrap_or(gone.base));
@@ -265,7 +263,7 @@ impl Partition {
         let gone =
             old.iter().filter(|old| old.base >= first && !kept.contains(&old.uid) && !old.is_missing());
         let replaced = gone.filter(|old| unlisted_end(old).is_none()).map(|old| old.next_segment_offset());
-        let outdated = self.unlisted_runs().and_then(|runs| runs.take_dropped(&self.info));
+        let outdated = self.live().and_then(|runs| runs.take_dropped(&self.info));
         let outdated = outdated.filter(|(start, _)| *start >= first).map(|(_, end)| end);
         let truncated = self.has_new_truncation().then_some(Offset(i64::MAX));
         if let Some(below) = truncated.or_else(|| replaced.chain(outdated).max()) {
@@ -402,20 +400,19 @@ impl Partition {
         self.shared.source.last_stable(&self.info)
     }
 
-    /// How expensive it is to read records. Segments that the source makes always have to be fetched.
+    /// How expensive it is to read records.
     pub fn read_cost(&self) -> ReadCost {
-        let least = if self.makes_segments() { ReadCost::Range } else { ReadCost::Local };
-        self.shared.source.read_cost().max(least)
+        self.shared.source.read_cost()
     }
 
     /// Whether the segments are a broker's files that are read over the network, as in a bucket.
     pub(crate) fn has_far_files(&self) -> bool {
-        self.read_cost().is_far() && !self.makes_segments()
+        self.read_cost().is_far() && !self.is_live()
     }
 
-    /// See [`Source::makes_segments`](crate::log::source::Source::makes_segments).
-    pub fn makes_segments(&self) -> bool {
-        self.shared.source.makes_segments()
+    /// Whether the partition is in a live cluster. Its segments are runs of fetched batches, and not a broker's files.
+    pub fn is_live(&self) -> bool {
+        self.live().is_some()
     }
 
     /// Returns the smallest offset that may still be on disk.

@@ -16,10 +16,7 @@ use crate::opened::topic_gaps;
 pub(crate) const GROUP_PREFIX: &str = "group-";
 
 /// Returns all groups, or `only` one, without the ends of their logs. Obeys `on_damage`.
-pub(crate) fn read(
-    opened: Opened<'_>,
-    only: Option<&[u8]>,
-) -> Result<CoordinatorEntries<Group>, LookUpError> {
+pub(crate) fn read(opened: &Opened, only: Option<&[u8]>) -> Result<CoordinatorEntries<Group>, LookUpError> {
     let tree = opened.source.tree();
     let groups = opened.coordinators.groups(&tree, only, &stated_partitions(opened))?;
     let groups = groups.ok_or(LookUpError::NoGroups)?;
@@ -29,13 +26,13 @@ pub(crate) fn read(
 }
 
 /// Returns the group with this escaped name, and obeys `on_damage`.
-pub(crate) fn checked(opened: Opened<'_>, escaped: &str) -> Result<Group, LookUpError> {
+pub(crate) fn checked(opened: &Opened, escaped: &str) -> Result<Group, LookUpError> {
     let name = unescaped(opened, escaped)?;
     only_one(read(opened, Some(&name))?, &name)
 }
 
 pub(crate) fn names(
-    opened: Opened<'_>,
+    opened: &Opened,
     only: Option<&[u8]>,
 ) -> Result<CoordinatorEntries<Arc<[u8]>>, LookUpError> {
     let names =
@@ -44,7 +41,7 @@ pub(crate) fn names(
 }
 
 /// Finds the group for a name in `groups/`.
-pub(crate) fn named(opened: Opened<'_>, named: &NamedKey) -> Result<Arc<[u8]>, LookUpError> {
+pub(crate) fn named(opened: &Opened, named: &NamedKey) -> Result<Arc<[u8]>, LookUpError> {
     let whole = if let NamedKey::Whole(name) = named { Some(name.as_slice()) } else { None };
     if let Some(name) = whole.filter(|name| opened.coordinators.confirms_group(name)) {
         return Ok(name.into());
@@ -57,7 +54,7 @@ pub(crate) fn named(opened: Opened<'_>, named: &NamedKey) -> Result<Arc<[u8]>, L
     }
 }
 
-pub(crate) fn unescaped(opened: Opened<'_>, escaped: &str) -> Result<Arc<[u8]>, LookUpError> {
+pub(crate) fn unescaped(opened: &Opened, escaped: &str) -> Result<Arc<[u8]>, LookUpError> {
     match parse_whole(escaped.as_bytes()).ok_or(LookUpError::NoSuchGroup)? {
         NamedKey::Whole(name) => Ok(name.into()),
         shortened => named(opened, &shortened),

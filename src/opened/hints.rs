@@ -23,11 +23,11 @@ pub(crate) fn of_search<'a>(
     if views.any(|view| view.may_show_key_if(key, || Ok(view.has_met_decodable_keys())).unwrap_or(false)) {
         return OF_DECODED_KEY;
     }
-    if options.client.key_partitioner.is_none() { OF_KEY } else { OF_RECORDS }
+    if options.reading.key_partitioner.is_none() { OF_KEY } else { OF_RECORDS }
 }
 
 /// Returns the error for the name of a topic or a partition that selects nothing, with a hint.
-pub(crate) fn absence(opened: Opened<'_>, name: &str, cause: &str) -> String {
+pub(crate) fn absence(opened: &Opened, name: &str, cause: &str) -> String {
     let tree = opened.source.tree();
     let names = Vec::from_iter(name.split('/'));
     let exists = |path: &str| match path.split_once('/') {
@@ -54,7 +54,7 @@ pub(crate) fn other_spelling(path: &str, exists: impl Fn(&str) -> bool) -> Optio
 }
 
 /// Names the run of a backup that has the last state of a vanished topic.
-pub(crate) fn in_earlier_run(opened: Opened<'_>, names: &[&str]) -> Option<String> {
+pub(crate) fn in_earlier_run(opened: &Opened, names: &[&str]) -> Option<String> {
     let run = opened.source.backup()?;
     let topic = names.first().filter(|topic| !run.topics.current.contains_key(**topic))?;
     let former = run.topics.former.iter().rfind(|former| former.name == *topic)?;

@@ -20,11 +20,11 @@ use crate::view::records::snapshot::Snapshot;
 /// Returns those of `views` that can't have a key, which is named as in `by-key`. A topic keeps all its partitions unless the key's
 /// partition is among them.
 pub(crate) fn ruled_out<'a>(
-    opened: Opened<'_>,
+    opened: &Opened,
     name: &[u8],
     views: impl Iterator<Item = &'a Arc<PartitionView>>,
 ) -> HashSet<TopicPartition> {
-    let Some(hash) = opened.options.client.key_partitioner else { return HashSet::new() };
+    let Some(hash) = opened.options.reading.key_partitioner else { return HashSet::new() };
     let mut topics = BTreeMap::<_, Vec<_>>::new();
     views.for_each(|view| topics.entry(&view.partition.name.topic).or_default().push(view));
     let mut ruled_out = HashSet::new();
@@ -38,7 +38,7 @@ pub(crate) fn ruled_out<'a>(
 
 /// A name may stand for several stored keys: digits are a text, a `long` or an `int`. `None` if all partitions have to be read.
 fn partitions_of_key(
-    opened: Opened<'_>,
+    opened: &Opened,
     hash: KeyHash,
     name: &[u8],
     views: &[&Arc<PartitionView>],
@@ -79,7 +79,7 @@ fn partitions_of_key(
 }
 
 /// A disk or one broker of a cluster may hold only some partitions, so the highest one proves nothing.
-fn known_count(opened: Opened<'_>, topic: &str) -> Option<PartitionId> {
+fn known_count(opened: &Opened, topic: &str) -> Option<PartitionId> {
     let tree = opened.source.tree();
     let chosen =
         PartitionId::try_from(opened.of_topic(topic).options.partitions).ok().filter(|count| *count > 0);
@@ -88,7 +88,7 @@ fn known_count(opened: Opened<'_>, topic: &str) -> Option<PartitionId> {
         let first = tree.numbered(topic).next()?;
         first.noted(|note| note.description.configs.as_ref().map(|_| note.description.partitions))
     };
-    chosen.or_else(|| match opened.source.services().brokers {
+    chosen.or_else(|| match opened.source.brokers() {
         Some(cluster) => cluster.last_metadata().topic(topic)?.partitions.len().try_into().ok(),
         // The metadata on a disk may be older than its newest partition.
         None => topic_gaps::partition_count_in_metadata(opened, &tree, topic)

@@ -18,7 +18,7 @@ pub(crate) const STAT_TIMEOUT: Duration = Duration::from_millis(100);
 pub(crate) const CHEAP_PARTITIONS: usize = 64;
 
 /// Returns the configs of a topic for display. The cluster's configs are missing while its metadata doesn't answer.
-pub(crate) fn configs_to_show(opened: Opened<'_>, topic: &str) -> TopicConfigs {
+pub(crate) fn configs_to_show(opened: &Opened, topic: &str) -> TopicConfigs {
     let name = topic.to_owned();
     let tree = opened.source.tree();
     let known = ask(opened, TIMEOUT, move |cluster| tree.described(cluster, &name));
@@ -26,23 +26,23 @@ pub(crate) fn configs_to_show(opened: Opened<'_>, topic: &str) -> TopicConfigs {
 }
 
 /// Whether the cluster's metadata answers, and can be read cheaply.
-pub(crate) fn is_near(opened: Opened<'_>) -> bool {
+pub(crate) fn is_near(opened: &Opened) -> bool {
     ask(opened, STAT_TIMEOUT, |cluster| cluster.is_near(CHEAP_BYTES)).unwrap_or(false)
 }
 
 /// Returns the topics and configs of the cluster; `None` if its files don't answer in time.
-pub(crate) fn cluster_now(opened: Opened<'_>) -> Option<Arc<ClusterConfigs>> {
+pub(crate) fn cluster_now(opened: &Opened) -> Option<Arc<ClusterConfigs>> {
     ask(opened, TIMEOUT, Cluster::now)
 }
 
 /// Returns a function that finds the number of partitions of a topic in the cluster's metadata.
-pub(crate) fn stated_partitions(opened: Opened<'_>) -> impl Fn(&str) -> Option<PartitionId> {
+pub(crate) fn stated_partitions(opened: &Opened) -> impl Fn(&str) -> Option<PartitionId> {
     move |topic| cluster_now(opened)?.partitions(topic)
 }
 
 /// Calls `read` with the cluster; `None` if its files don't answer within `timeout`.
 pub(crate) fn ask<T: Send + 'static>(
-    opened: Opened<'_>,
+    opened: &Opened,
     timeout: Duration,
     read: impl FnOnce(&Cluster) -> T + Send + 'static,
 ) -> Option<T> {

@@ -1,6 +1,4 @@
-//! The parts of an open source. [`OpenedSource`] owns them, and [`Opened`] borrows them from it or from an `Fs`.
-//!
-//! `Fs` can't hold an `OpenedSource`, since some of the parts are its released fields.
+//! An open source with its options. A mount, a command and a job each own one.
 
 use std::sync::Arc;
 
@@ -20,36 +18,31 @@ use crate::threads::signal::Signal;
 use crate::view::caches::shared::Shared;
 use crate::view::records::partition_view::PartitionView;
 
+/// The parts of an open source.
 #[derive(Debug)]
-pub(crate) struct OpenedSource {
-    pub(crate) source: Catalog,
-    pub(crate) options: Options,
-    pub(crate) cluster: Arc<Cluster>,
+pub struct Opened {
+    /// The topics and partitions.
+    pub source: Catalog,
+    /// The user's configuration.
+    pub options: Options,
+    /// The metadata of the source's cluster. It is empty without a cluster.
+    pub cluster: Arc<Cluster>,
     pub(crate) coordinators: Coordinators,
+    /// The state of each topic and partition that was used.
     pub(crate) views: Views,
     /// Wakes the threads that wait for a change of the source.
-    pub(crate) signal: Arc<Signal>,
-    pub(crate) watch: Watch,
+    pub signal: Arc<Signal>,
+    /// Notices changes of the source.
+    pub watch: Watch,
 }
 
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Opened<'a> {
-    pub(crate) source: &'a Catalog,
-    pub(crate) options: &'a Options,
-    pub(crate) cluster: &'a Arc<Cluster>,
-    pub(crate) coordinators: &'a Coordinators,
-    pub(crate) views: &'a Views,
-    pub(crate) signal: &'a Signal,
-    pub(crate) watch: &'a Watch,
-}
-
-impl OpenedSource {
+impl Opened {
     pub(crate) fn new(source: Catalog, options: Options) -> Self {
-        PageCache::of_process().set_limit(options.page_cache);
+        PageCache::of_process().set_limit(options.reading.page_cache);
         let shared = Arc::new(Shared::new(
             open_sidecars(&options),
             options.key_space(),
-            options.max_read_rate,
+            options.reading.max_read_rate,
             source.pool().unpacked.clone(),
         ));
         let signal = Arc::new(Signal::default());
@@ -64,62 +57,56 @@ impl OpenedSource {
         }
     }
 
-    pub(crate) fn lend(&self) -> Opened<'_> {
-        let Self { source, options, cluster, coordinators, views, signal, watch } = self;
-        Opened { source, options, cluster, coordinators, views, signal, watch }
-    }
-}
-
-impl Opened<'_> {
     /// Lists the topics and partitions, and notices the registry's topic among them.
-    pub(crate) fn list(self) -> Arc<Tree> {
+    pub(crate) fn list(&self) -> Arc<Tree> {
         let tree = self.source.tree();
         self.views.schema_places.topic.notice(&tree);
         tree
     }
 
     /// Returns the options of a topic.
-    pub(crate) fn of_topic(self, topic: &str) -> Arc<OfTopic> {
-        self.views.of_topic(self.options, topic)
+    pub fn of_topic(&self, topic: &str) -> Arc<OfTopic> {
+        self.views.of_topic(&self.options, topic)
     }
 
-    pub(crate) fn configs_of(self, topic: &str) -> TopicConfigs {
-        TopicConfigs::new(self.options, self.cluster, topic)
+    /// Returns the current configs of a topic.
+    pub fn configs_of(&self, topic: &str) -> TopicConfigs {
+        TopicConfigs::new(&self.options, &self.cluster, topic)
     }
 
     /// Returns the schemas of a topic, which needn't exist.
-    pub(crate) fn schemas_of(self, topic: &str) -> Arc<TopicSchemas> {
+    pub(crate) fn schemas_of(&self, topic: &str) -> Arc<TopicSchemas> {
         self.list();
         self.of_topic(topic).schemas.clone()
     }
 
     /// Returns the lasting state of the partition that `tree` has under the name of this one.
     pub(crate) fn view_in(
-        self,
+        &self,
         tree: &Tree,
         partition: &Partition,
     ) -> Result<Arc<PartitionView>, LookUpError> {
         self.views.get(
-            self.options,
+            &self.options,
             tree,
             (partition.name.topic.as_str().into(), partition.label.as_str().into()),
         )
     }
 
     /// Returns the lasting states of a topic's partitions, in order. There are none if the topic doesn't exist.
-    pub(crate) fn views_of(self, topic: &str) -> Result<Vec<Arc<PartitionView>>, LookUpError> {
+    pub(crate) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, LookUpError> {
         self.views_in(&self.list(), topic)
     }
 
     /// Like [`Self::views_of`], for a caller that has listed the source.
-    pub(crate) fn views_in(self, tree: &Tree, topic: &str) -> Result<Vec<Arc<PartitionView>>, LookUpError> {
+    pub(crate) fn views_in(&self, tree: &Tree, topic: &str) -> Result<Vec<Arc<PartitionView>>, LookUpError> {
         tree.check_listed(topic)?;
         tree.numbered(topic).map(|partition| self.view_in(tree, partition)).collect()
     }
 
     /// Returns the lasting states of any partitions.
     pub(crate) fn views_of_all<'a>(
-        self,
+        &self,
         partitions: impl Iterator<Item = &'a Partition>,
     ) -> Result<Vec<Arc<PartitionView>>, LookUpError> {
         let tree = std::cell::LazyCell::new(|| self.list());
@@ -127,10 +114,10 @@ impl Opened<'_> {
     }
 
     /// Watches a partition's log, and its high watermark if readers stop there. Each change raises the signal.
-    pub(crate) fn watch_partition(self, view: &PartitionView) -> Vec<Arc<Watched>> {
-        let mut watched = vec![view.partition.watch(self.watch)];
+    pub(crate) fn watch_partition(&self, view: &PartitionView) -> Vec<Arc<Watched>> {
+        let mut watched = vec![view.partition.watch(&self.watch)];
         if view.scope.up_to_high_watermark {
-            watched.extend(view.partition.watch_high_watermark(self.watch));
+            watched.extend(view.partition.watch_high_watermark(&self.watch));
         }
         watched
     }
@@ -138,8 +125,8 @@ impl Opened<'_> {
 
 /// Opens the cache. Without one, sizes are only measured more often.
 fn open_sidecars(options: &Options) -> Option<Sidecars> {
-    let directory = options.used_cache_dir()?;
-    match Sidecars::open(directory, options.cache_limit) {
+    let directory = options.cache.used_directory()?;
+    match Sidecars::open(directory, options.cache.limit_bytes) {
         Ok(sidecars) => Some(sidecars),
         Err(error) => {
             tracing::info!(directory = %directory.display(), %error, "no cache: sizes are measured at each mount");

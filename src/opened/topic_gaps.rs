@@ -55,14 +55,14 @@ pub(crate) fn known_before(
 
 /// Obeys `on_damage` for an answer from the files of a coordinators' topic, or from `only` one of its partitions.
 pub(crate) fn check_state_topic(
-    opened: Opened<'_>,
+    opened: &Opened,
     tree: &Tree,
     topic: &str,
     only: Option<PartitionId>,
     spread: &Spread,
 ) -> Result<(), ViewError> {
     let mut gaps = tree.archive_gaps().to_vec();
-    for partition in tree.numbered(topic).filter(|partition| !partition.makes_segments()) {
+    for partition in tree.numbered(topic).filter(|partition| !partition.is_live()) {
         let number = partition.name.partition;
         if only.is_some_and(|only| only != number) {
             continue;
@@ -89,12 +89,12 @@ pub(crate) fn check_state_topic(
     obey(opened, topic, gaps)
 }
 
-pub(crate) fn obey(opened: Opened<'_>, topic: &str, gaps: Vec<Gap>) -> Result<(), ViewError> {
+pub(crate) fn obey(opened: &Opened, topic: &str, gaps: Vec<Gap>) -> Result<(), ViewError> {
     opened.of_topic(topic).scope().check(gaps, &opened.views.shared.warnings)
 }
 
 /// Returns the gaps of a topic that lie in none of its partitions.
-pub(crate) fn of_topic(opened: Opened<'_>, tree: &Tree, topic: &str) -> Vec<Gap> {
+pub(crate) fn of_topic(opened: &Opened, tree: &Tree, topic: &str) -> Vec<Gap> {
     let mut gaps = tree.listing_gaps(&|other| other == topic);
     gaps.extend(tree.mixed_topics(topic));
     // A user who names one partition's directory, or one broker, knows that there are others.
@@ -106,7 +106,7 @@ pub(crate) fn of_topic(opened: Opened<'_>, tree: &Tree, topic: &str) -> Vec<Gap>
 }
 
 /// Warns the reader of a partition that has a stray or deleted copy. A copy that the user names by its label has no such gaps.
-pub(crate) fn beside_partition(opened: Opened<'_>, tree: &Tree, topic: &str, label: &str) -> Vec<Gap> {
+pub(crate) fn beside_partition(opened: &Opened, tree: &Tree, topic: &str, label: &str) -> Vec<Gap> {
     let has_copies = label.parse().is_ok_and(|number| tree.has_copies(topic, number));
     if has_copies { abandoned(opened, tree, topic) } else { Vec::new() }
 }
@@ -136,14 +136,14 @@ pub(crate) fn of_search<'a>(views: impl Iterator<Item = &'a PartitionView>) -> O
 }
 
 /// Names the stray and deleted partitions of a topic, which may have been created again.
-fn abandoned(opened: Opened<'_>, tree: &Tree, topic: &str) -> Vec<Gap> {
+fn abandoned(opened: &Opened, tree: &Tree, topic: &str) -> Vec<Gap> {
     opened.source.abandoned_of(tree, topic).iter().map(Abandoned::gap).collect()
 }
 
 /// Returns the gaps that make the start and end offsets of a topic wrong. The overview itself names unreadable partitions.
-pub(crate) fn of_overview(opened: Opened<'_>, tree: &Tree, topic: &str) -> Vec<Gap> {
+pub(crate) fn of_overview(opened: &Opened, tree: &Tree, topic: &str) -> Vec<Gap> {
     let mut gaps = of_topic(opened, tree, topic);
-    for partition in tree.numbered(topic).filter(|partition| !partition.makes_segments()) {
+    for partition in tree.numbered(topic).filter(|partition| !partition.is_live()) {
         let view = opened.views.get_or_temporary(&topic.into(), &opened.of_topic(topic), partition);
         gaps.extend_from_slice(tree.replica_gaps(partition));
         gaps.extend(Snapshot::new(view).gaps_around(&ALL_OFFSETS).unwrap_or_default());
@@ -152,7 +152,7 @@ pub(crate) fn of_overview(opened: Opened<'_>, tree: &Tree, topic: &str) -> Vec<G
 }
 
 /// Returns the number of a topic's partitions. A directory may hold only some of them.
-pub(crate) fn partition_count(opened: Opened<'_>, tree: &Tree, topic: &str) -> PartitionId {
+pub(crate) fn partition_count(opened: &Opened, tree: &Tree, topic: &str) -> PartitionId {
     let last = tree
         .numbered(topic)
         .last()
@@ -165,11 +165,7 @@ pub(crate) fn partition_count(opened: Opened<'_>, tree: &Tree, topic: &str) -> P
 }
 
 /// Returns the number of partitions that the metadata on a disk gives a topic.
-pub(crate) fn partition_count_in_metadata(
-    opened: Opened<'_>,
-    tree: &Tree,
-    topic: &str,
-) -> Option<PartitionId> {
+pub(crate) fn partition_count_in_metadata(opened: &Opened, tree: &Tree, topic: &str) -> Option<PartitionId> {
     let own_directory = opened.source.data_directory_of_all(topic);
     // A topic on a local disk must stay readable while another data directory hangs.
     let is_local = own_directory.is_some_and(|path| tree.remote_device(&path).is_none());
@@ -182,7 +178,7 @@ pub(crate) fn partition_count_in_metadata(
 }
 
 /// Names the partitions of a topic that the source doesn't hold.
-pub(crate) fn absent_partitions(opened: Opened<'_>, tree: &Tree, topic: &str) -> Option<Gap> {
+pub(crate) fn absent_partitions(opened: &Opened, tree: &Tree, topic: &str) -> Option<Gap> {
     let held = tree.numbered(topic).map(|partition| partition.name.partition);
     let mut names = Vec::new();
     let mut next = 0;

@@ -18,7 +18,7 @@ impl TransactionLabels {
     /// Returns `None` unless local files show a label. If a partition has several copies, the offset doesn't tell which one is meant.
     pub(crate) fn of(
         &mut self,
-        opened: Opened<'_>,
+        opened: &Opened,
         topic: &str,
         number: PartitionId,
         offset: Offset,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::catalog::coordinators::groups::Group;
 use crate::log::LogError;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::error::LookUpError;
 use crate::opened::groups::{self, GROUP_PREFIX};
 use crate::opened::options::Options;
@@ -52,7 +52,7 @@ impl Bounds {
     }
 
     /// Gets the commits for each `group-NAME`. Call it before [`Self::in_topic`].
-    pub(crate) fn with_groups(mut self, opened: Opened<'_>) -> Result<Self, Error> {
+    pub(crate) fn with_groups(mut self, opened: &Opened) -> Result<Self, Error> {
         for (text, group) in self.texts.iter().zip(&mut self.groups) {
             let Some(name) = text.as_ref().and_then(|text| text.strip_prefix(GROUP_PREFIX)) else { continue };
             let found = groups::checked(opened, name).map_err(|error| match error {

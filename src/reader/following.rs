@@ -36,7 +36,7 @@ struct Idle {
 
 /// Ends when the receiver is done, or when no partition is left that it wants and that can be read.
 pub(crate) fn follow<W: Work, R: Follower<W::Output>>(
-    opened: Opened<'_>,
+    opened: &Opened,
     work: &W,
     mut pieces: Vec<Piece>,
     receiver: &mut R,
@@ -65,7 +65,7 @@ pub(crate) fn follow<W: Work, R: Follower<W::Output>>(
 
 impl Idle {
     /// Returns the pieces of the partitions that may have new records.
-    fn take_changed(&mut self, opened: Opened<'_>) -> Vec<Piece> {
+    fn take_changed(&mut self, opened: &Opened) -> Vec<Piece> {
         let has_changed = |(piece, since): &mut (Piece, Instant)| {
             let (watches, known) = self
                 .watches

@@ -32,7 +32,7 @@ pub(crate) struct Selected {
 
 impl Names {
     /// Fails for a name that selects nothing.
-    pub(crate) fn new(opened: Opened<'_>, names: &[String]) -> Result<Self, Error> {
+    pub(crate) fn new(opened: &Opened, names: &[String]) -> Result<Self, Error> {
         let (tree, all) = (opened.source.tree(), ["*".to_owned()]);
         let parsed = Pattern::parse_all(if names.is_empty() { &all } else { names });
         let parsed =
@@ -58,7 +58,7 @@ impl Names {
     }
 
     /// Returns the selected partitions that no earlier call has returned, in the order of their names.
-    pub(crate) fn take_new(&mut self, opened: Opened<'_>) -> Vec<Selected> {
+    pub(crate) fn take_new(&mut self, opened: &Opened) -> Vec<Selected> {
         let is_first_look = std::mem::take(&mut self.is_first_look);
         if !is_first_look {
             let old = std::mem::replace(&mut self.tree, opened.source.tree());
@@ -93,7 +93,7 @@ impl Names {
     }
 
     /// Returns the gaps that lie in none of the selected partitions.
-    pub(crate) fn gaps(&self, opened: Opened<'_>) -> Vec<Gap> {
+    pub(crate) fn gaps(&self, opened: &Opened) -> Vec<Gap> {
         let tree = opened.source.tree();
         let is_whole = |topic: &&String| {
             self.names.iter().any(|name| name.label().is_none() && name.selects_topic(topic))

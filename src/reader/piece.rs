@@ -161,7 +161,7 @@ impl Piece {
 
     /// Whether the records come from a live cluster.
     pub(crate) fn is_fetched(&self) -> bool {
-        self.snapshot.partition.makes_segments()
+        self.snapshot.partition.is_live()
     }
 
     /// The offsets that are left.

@@ -9,7 +9,7 @@ use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::Ranges;
 use crate::log::partition::{Partition, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::source::Opened;
 use crate::opened::topic_gaps::{self, AskedRange};
 use crate::reader::bounds::Bound;
@@ -63,18 +63,18 @@ pub(crate) fn use_key_index<'a>(plans: impl Iterator<Item = &'a mut Plan>, key: 
 }
 
 /// Plans all partitions in a few round trips. A partition that can't be read has a gap in the place of its plan.
-pub(crate) fn plan(opened: Opened<'_>, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
+pub(crate) fn plan(opened: &Opened, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
     plan_after(opened, wanted, |_| Ok(()))
 }
 
 /// Like [`plan`], but waits for the current ends of a live cluster. Otherwise those of an earlier plan may be used.
-pub(crate) fn plan_anew(opened: Opened<'_>, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
+pub(crate) fn plan_anew(opened: &Opened, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
     wanted.iter().for_each(|one| one.view.partition.forget_end());
     plan_after(opened, wanted, |partition| partition.confirm_end(None))
 }
 
 fn plan_after(
-    opened: Opened<'_>,
+    opened: &Opened,
     wanted: &[Wanted],
     wait: fn(&Partition) -> Result<(), LogError>,
 ) -> Vec<Result<Plan, Gap>> {

@@ -47,7 +47,7 @@ pub(crate) trait Receiver<T>: Send {
 
 /// Reads the pieces to their ends, or until the receiver is done.
 pub(crate) fn read<W: Work, R: Receiver<W::Output>>(
-    opened: Opened<'_>,
+    opened: &Opened,
     work: &W,
     mut pieces: Vec<Piece>,
     receiver: &mut R,
@@ -61,7 +61,7 @@ pub(crate) fn read<W: Work, R: Receiver<W::Output>>(
 
 /// Gives the first pieces their turns. Pieces that have ended stay in the list, unless the receiver wants no more of them.
 pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
-    opened: Opened<'_>,
+    opened: &Opened,
     work: &W,
     pieces: &mut Vec<Piece>,
     receiver: &mut R,
@@ -135,7 +135,7 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
 }
 
 /// Empties the list of released segments, which grows with the read. Only a mount has caches to clear of them.
-fn forget_released(opened: Opened<'_>) {
+fn forget_released(opened: &Opened) {
     opened.source.take_gone();
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn begin_sweep(pieces: &mut [Piece]) -> bool {
     is_sweep
 }
 
-pub(crate) fn crew(opened: Opened<'_>, partitions: usize) -> Crew {
+pub(crate) fn crew(opened: &Opened, partitions: usize) -> Crew {
     // Nothing fetches a bucket ahead across partitions, so the work on each begins with a wait.
     let waiting = if opened.source.has_far_files() { partitions } else { 0 };
     let threads = Crew::of_all_processors().threads.max(waiting).min(MAX_THREADS);

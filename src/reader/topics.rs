@@ -9,8 +9,8 @@ use std::sync::mpsc::{SendError, SyncSender, sync_channel};
 use crate::config::{Caller, Config};
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Partition, look_at_all};
-use crate::log::source::on_demand::Detail;
-use crate::opened::source::OpenedSource;
+use crate::log::source::live::Detail;
+use crate::opened::source::Opened;
 use crate::opened::time_names::Clock;
 use crate::reader::bounds::Bound;
 use crate::reader::error::Error;
@@ -24,7 +24,7 @@ use crate::units::Offset;
 
 /// The topics of a live cluster, a data directory, a tar file or a bucket.
 pub struct Topics {
-    opened: OpenedSource,
+    opened: Opened,
 }
 
 /// Some records of [`Topics`]. Nothing is read before [`Self::for_each`].
@@ -116,7 +116,7 @@ impl Selection<'_> {
         let pieces = self.plan(&mut outcome)?;
         std::thread::scope(|scope| {
             let (mut sender, parcels) = sync_channel::<Parcel>(0);
-            scope.spawn(move || rounds::read(self.topics.opened.lend(), &Buffering, pieces, &mut sender));
+            scope.spawn(move || rounds::read(&self.topics.opened, &Buffering, pieces, &mut sender));
             for (partition, turn) in parcels {
                 let mut gaps = turn.gaps.into_iter().peekable();
                 for record in turn.output.records(&partition.name) {
@@ -135,15 +135,15 @@ impl Selection<'_> {
 
     fn plan(&self, outcome: &mut Outcome) -> Result<Vec<Piece>, Error> {
         let opened = &self.topics.opened;
-        let mut names = Names::new(opened.lend(), std::slice::from_ref(&self.name))?;
-        self.note(names.gaps(opened.lend()), outcome)?;
-        let selected = names.take_new(opened.lend());
+        let mut names = Names::new(&opened, std::slice::from_ref(&self.name))?;
+        self.note(names.gaps(&opened), outcome)?;
+        let selected = names.take_new(&opened);
         let partitions = || selected.iter().map(|one| &*one.partition);
         // An earlier selection may have left the ends of a live cluster's logs.
         partitions().for_each(Partition::forget_end);
         look_at_all(partitions(), Detail::Offsets);
         let mut wanted = Vec::new();
-        for view in opened.lend().views_of_all(partitions()).map_err(Error::of_source)? {
+        for view in opened.views_of_all(partitions()).map_err(Error::of_source)? {
             if let Err(error) = view.partition.confirm_end(None) {
                 self.note(
                     [Gap::at(view.partition.origin.path(), Cause::Unreadable, error.to_string())],
@@ -151,11 +151,11 @@ impl Selection<'_> {
                 )?;
                 continue;
             }
-            let isolation = opened.lend().of_topic(&view.partition.name.topic).options.isolation;
+            let isolation = opened.of_topic(&view.partition.name.topic).options.isolation;
             wanted.push(Wanted { from: self.from, to: self.to, ..Wanted::all(view, isolation) });
         }
         let mut pieces = Vec::new();
-        for (lane, plan) in plan::plan(opened.lend(), &wanted).into_iter().enumerate() {
+        for (lane, plan) in plan::plan(&opened, &wanted).into_iter().enumerate() {
             match plan {
                 Ok(mut plan) => {
                     self.note(plan.gaps.drain(..), outcome)?;
@@ -171,7 +171,7 @@ impl Selection<'_> {
         for gap in gaps {
             let lacks_records = gap.is_fault() || gap.cause() == Cause::AbsentPartition;
             if lacks_records && !self.skips_gaps
-                || self.topics.opened.lend().of_topic(self.topic()).scope().fails_at(&gap)
+                || self.topics.opened.of_topic(self.topic()).scope().fails_at(&gap)
             {
                 return Err(Error::of_gap(gap));
             }
@@ -186,7 +186,7 @@ impl Selection<'_> {
         Bound::parse(
             method,
             text,
-            &Clock::now(self.topics.opened.lend().of_topic(self.topic()).options.timezone.clone()),
+            &Clock::now(self.topics.opened.of_topic(self.topic()).options.timezone.clone()),
         )
     }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::log::partition::Partition;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::units::Offset;
 
 /// Reading this many bytes of a segment is cheap, so that even a `stat` may do it.

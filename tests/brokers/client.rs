@@ -310,7 +310,7 @@ fn check_hidden_transaction(boot: &str, unrestricted: &Fs, restricted: &Fs) {
     wait_until("the transaction is open", || text(restricted).contains("\torders-0\t"));
     assert!(text(restricted).ends_with("\torders-0\t-\t-\n"), "{}", text(restricted));
     assert!(text(unrestricted).ends_with("\torders-0\tno\t-\n"), "{}", text(unrestricted));
-    assert_eq!(unrestricted.source.services().coordinators.unwrap().sees_all_transactions(), Ok(true));
+    assert_eq!(unrestricted.source.brokers().unwrap().sees_all_transactions(), Ok(true));
     assert!(kcat.wait().unwrap().success());
 }
 

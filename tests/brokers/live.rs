@@ -119,7 +119,7 @@ fn a_live_cluster_has_the_files_of_its_brokers_directory() {
     let cluster = shown::open(&format!("kafka://{boot}"), Options::default());
     assert_eq!(shown::read(&cluster, "long/0/offsets/epoch-0"), b"50000\n");
     assert!(cluster.resolve("long/0/offsets/epoch-1").is_err());
-    let received = cluster.source.services().traffic.unwrap().received_bytes;
+    let received = cluster.source.brokers().unwrap().traffic().received_bytes;
     assert!((1..100_000).contains(&received), "{received} bytes: the end of an epoch needs no records");
     read_through_a_crash(kafka, &broker);
 }

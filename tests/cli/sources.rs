@@ -9,7 +9,7 @@ use crate::common::script::{bash, made_by};
 use crate::common::shown::{self, ShownRecord, open_default, topics};
 use kafka_protocol::records::Compression;
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::{Options, ReadOptions};
 
 fn segment(values: &[&str]) -> Vec<u8> {
     let record = |(offset, value): (usize, &&str)| {
@@ -310,8 +310,13 @@ fn symbolic_links() {
     assert!(notes(&fs).contains("d-0\t"), "{}", notes(&fs));
     assert_eq!(shown::read(&fs, "c/0/log"), b"c-0\n", "segments that are links are ignored");
     assert_eq!(shown::names(&fs, "c/0/segments"), ["00000000000000000000.log"]);
-    let following =
-        shown::open(dir.path().to_str().unwrap(), Options { follow_symlinks: true, ..Options::default() });
+    let following = shown::open(
+        dir.path().to_str().unwrap(),
+        Options {
+            reading: ReadOptions { follow_symlinks: true, ..ReadOptions::default() },
+            ..Options::default()
+        },
+    );
     assert_eq!(shown::read(&following, "a/0/log"), b"a-0\n");
     // If SOURCE itself is a link, it is always followed.
     let link = dir.path().join("link");

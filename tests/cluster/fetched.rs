@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_protocol::records::Compression;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::{CacheOptions, Options};
 
 use crate::common::batches::{self, Plan};
 use crate::common::clock::outlast;
@@ -46,7 +46,13 @@ fn lines(offsets: impl IntoIterator<Item = i64>) -> String {
 }
 
 fn open(cluster: &FakeCluster, cache: Option<&Path>) -> Fs {
-    shown::open(&cluster.spec(), Options { cache_dir: cache.map(Path::to_owned), ..Options::default() })
+    shown::open(
+        &cluster.spec(),
+        Options {
+            cache: CacheOptions { directory: cache.map(Path::to_owned), ..CacheOptions::default() },
+            ..Options::default()
+        },
+    )
 }
 
 /// Returns the files that the cache has of the topic, in the order of their names.
@@ -139,8 +145,14 @@ fn the_cache_of_an_earlier_release_is_deleted_and_other_files_stay() {
 fn a_reader_fetches_evicted_records_again_and_fails_if_they_have_changed() {
     let cluster = FakeCluster::start(&log(0..400));
     let cache = tempfile::tempdir().unwrap();
-    let options =
-        Options { cache_dir: Some(cache.path().to_owned()), unpack_limit: 4096, ..Options::default() };
+    let options = Options {
+        cache: CacheOptions {
+            directory: Some(cache.path().to_owned()),
+            unpack_limit_bytes: 4096,
+            ..CacheOptions::default()
+        },
+        ..Options::default()
+    };
     let fs = shown::open(&cluster.spec(), options);
     let open = |path| fs.content(0, &fs.resolve(path).unwrap()).unwrap();
     assert_eq!(text(&fs, "t/0/log"), lines(0..400));

@@ -1,6 +1,4 @@
 //! A source whose segments are in memory. What passes here needs no files.
-//!
-//! With [`Memory::cut_every`] it has no segments of its own, like a live cluster: it makes them at fixed distances, which batches cross.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,15 +32,13 @@ pub struct Memory {
     files: Mutex<BTreeMap<PathBuf, Arc<Bytes>>>,
     log_starts: BTreeMap<TopicPartition, Offset>,
     watched: Mutex<Vec<Weak<Watched>>>,
-    has_loose_bounds: bool,
     read_cost: ReadCost,
     /// How often a file was opened.
     pub opened: AtomicUsize,
 }
 
-/// A file, and the offsets of its batches if the listing doesn't tell them.
 #[derive(Debug, Default)]
-struct Bytes(Vec<u8>, Option<Range<Offset>>);
+struct Bytes(Vec<u8>);
 
 impl Memory {
     /// Reads the partitions of a data directory into memory.
@@ -58,7 +54,7 @@ impl Memory {
             };
             let path = PathBuf::from(format!("memory/{name}"));
             for file in std::fs::read_dir(directory.path()).expect("a partition").flatten() {
-                let bytes = Arc::new(Bytes(std::fs::read(file.path()).expect("a file"), None));
+                let bytes = Arc::new(Bytes(std::fs::read(file.path()).expect("a file")));
                 memory.files.lock().expect("a lock").insert(path.join(file.file_name()), bytes);
             }
             list.partitions.push(PartitionInfo {
@@ -71,36 +67,6 @@ impl Memory {
             });
         }
         Self { list: Arc::new(list), ..memory }
-    }
-
-    /// The same records in other segments: a batch belongs to segment N if it begins at an offset from N times `step` on, and below the
-    /// next one.
-    pub fn cut_every(self, step: i64) -> Self {
-        let mut files: BTreeMap<PathBuf, Arc<Bytes>> = BTreeMap::new();
-        let mut crossed: BTreeMap<PathBuf, Offset> = BTreeMap::new();
-        for (path, bytes) in self.files.into_inner().expect("a lock") {
-            let directory = path.parent().expect("a partition").to_owned();
-            if path.extension().is_none_or(|extension| extension != "log") {
-                continue;
-            }
-            let mut rest = &bytes.0[..];
-            while let Some(len) = Prefix::read(rest).and_then(|prefix| prefix.entry_len())
-                && let Some(Ok(batch)) = rest.get(..len).map(Batch::parse)
-            {
-                let first =
-                    batch.first_offset(&mut Decoder::default(), &Limits::default()).expect("an offset");
-                let base = first.0.div_euclid(step) * step;
-                let file = files.entry(directory.join(format!("{base:020}.log"))).or_default();
-                let Bytes(known, offsets) = Arc::get_mut(file).expect("one owner");
-                let end = crossed.entry(directory.clone()).or_insert(Offset(0));
-                let start = offsets.as_ref().map_or(Offset(base).max(*end), |offsets| offsets.start);
-                *end = batch.header.last_offset.next();
-                *offsets = Some(start..*end);
-                known.extend_from_slice(&rest[..len]);
-                rest = &rest[len..];
-            }
-        }
-        Self { files: Mutex::new(files), has_loose_bounds: true, ..self }
     }
 
     /// The same segments behind a network, as in a bucket.
@@ -118,7 +84,7 @@ impl Memory {
     pub fn append(&self, path: &str, bytes: &[u8]) {
         let mut files = self.files.lock().expect("a lock");
         let file = files.entry(path.into()).or_default();
-        *file = Arc::new(Bytes([&file.0, bytes].concat(), None));
+        *file = Arc::new(Bytes([&file.0, bytes].concat()));
         drop(files);
         self.watched.lock().expect("a lock").iter().filter_map(Weak::upgrade).for_each(|one| one.raise());
     }
@@ -158,11 +124,7 @@ impl Source for Memory {
     }
 
     fn read_cost(&self) -> ReadCost {
-        if self.has_loose_bounds { ReadCost::Range } else { self.read_cost }
-    }
-
-    fn makes_segments(&self) -> bool {
-        self.has_loose_bounds
+        self.read_cost
     }
 
     fn watch(&self, _: &PartitionInfo, watch: &Watch) -> Arc<Watched> {
@@ -185,10 +147,6 @@ impl OpenFile for Bytes {
 
     fn id(&self) -> Option<SegmentId> {
         None
-    }
-
-    fn offsets(&self) -> Option<Range<Offset>> {
-        self.1.clone()
     }
 }
 

@@ -1,8 +1,10 @@
 //! A simple in-memory model of a partition, and the data directory that holds it.
 
+use super::fixtures::{Partition, Reading};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use topicfs::internals::format::batch::{Batch, Prefix};
 
 use tempfile::TempDir;
 
@@ -41,6 +43,26 @@ pub enum Isolation {
 }
 
 impl Model {
+    /// Cuts the segments of a fixture into their batches. The entries have only what a broker needs to serve them:
+    /// they have no records, and each marker counts as a commit.
+    pub fn of_fixture(partition: &Partition) -> Self {
+        let mut segments = Vec::new();
+        for file in std::fs::read_dir(&partition.dir).expect("a partition").flatten() {
+            let name = file.file_name().into_string().expect("UTF-8");
+            let Some(base) = name.strip_suffix(".log").and_then(|digits| digits.parse().ok()) else {
+                continue;
+            };
+            segments
+                .push(Segment { base, entries: entries_of(&std::fs::read(file.path()).expect("a segment")) });
+        }
+        segments.sort_by_key(|segment| segment.base);
+        let checkpoint = match partition.reading {
+            Reading::AboveLogStart(start) => Some(start),
+            _ => None,
+        };
+        Self { segments, deleted: Vec::new(), checkpoint }
+    }
+
     /// The first offset that readers see.
     pub fn start(&self) -> i64 {
         let first = self.segments[0].base;
@@ -102,6 +124,24 @@ impl Model {
         }
         (aborted, open.iter().map(|(_, first)| *first).min().unwrap_or(self.log_end()))
     }
+}
+
+fn entries_of(mut log: &[u8]) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    while let Some(len) = Prefix::read(log).and_then(|prefix| prefix.entry_len())
+        && let Some(Ok(Batch { header, bytes, .. })) = log.get(..len).map(Batch::parse)
+    {
+        entries.push(Entry {
+            bytes: bytes.to_vec(),
+            first: header.base_offset.unwrap_or(header.last_offset).0,
+            last: header.last_offset.0,
+            records: Vec::new(),
+            transaction: header.producer_id.filter(|_| header.is_transactional).map(|id| id.0),
+            marker: header.is_control.then_some(true),
+        });
+        log = &log[len..];
+    }
+    entries
 }
 
 /// A data directory with one topic, `t`, of one partition.

@@ -11,7 +11,7 @@ use crate::common::shown;
 use crate::common::shown::{open_default, read_offsets, text};
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::opened::options::topic_options::TopicOptions;
-use topicfs::internals::opened::options::{From, OnDamage, Options};
+use topicfs::internals::opened::options::{CacheOptions, From, OnDamage, Options};
 
 const FIRST: &str = "00000000000000000000.log";
 const SECOND: &str = "00000000000000000025.log";
@@ -292,8 +292,14 @@ fn unpacking_has_a_size_limit_and_listings_only_unpack_the_last_segment() {
     }
     to.finish().unwrap();
     let cache = tempfile::tempdir().unwrap();
-    let options =
-        Options { cache_dir: Some(cache.path().join("cache")), unpack_limit: 16 << 20, ..Options::default() };
+    let options = Options {
+        cache: CacheOptions {
+            directory: Some(cache.path().join("cache")),
+            unpack_limit_bytes: 16 << 20,
+            ..CacheOptions::default()
+        },
+        ..Options::default()
+    };
     let fs = shown::open(partition.to_str().unwrap(), options);
     let listed = shown::names(&fs, "seg-size/0");
     assert!(["log.jsonl", "tail"].iter().all(|name| listed.iter().any(|listed| listed == name)));

@@ -17,7 +17,7 @@ use crate::common::size::{scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::fs::names::node::Node;
-use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::{Options, ReadOptions};
 use topicfs::internals::view::dump::entry::{Level, ShownParts};
 use topicfs::internals::view::scope::Effort;
 
@@ -556,7 +556,10 @@ fn batches_above_the_size_limit_are_dumped_without_records() {
     let large = ShownRecord::new(1, 5, vec![b'x'; 300_000]);
     bytes.extend(plain_batch([large]));
     let data = one_segment(&bytes);
-    let options = Options { max_batch_bytes: 100_000, ..Options::default() };
+    let options = Options {
+        reading: ReadOptions { max_batch_bytes: 100_000, ..ReadOptions::default() },
+        ..Options::default()
+    };
     let fs = shown::open(data.path().to_str().expect("UTF-8"), options);
     let text = shown::text(&fs, "t/0/dump/00000000000000000000.log");
     let lines: Vec<_> = text.lines().skip(2).collect();

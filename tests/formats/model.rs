@@ -14,8 +14,8 @@ use kafka_protocol::records::Compression;
 use proptest::prelude::*;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::Options;
 use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{CacheOptions, Options};
 use topicfs::internals::view::formats::format::Formats;
 use topicfs::internals::view::formats::template::Template;
 use topicfs::internals::view::scope::Effort;
@@ -272,7 +272,7 @@ proptest! {
         let model = plan.model();
         let directory = plan.write(&model);
         let cache = tempfile::tempdir().unwrap();
-        let options = || Options { cache_dir: Some(cache.path().to_owned()), ..options() };
+        let options = || Options { cache: CacheOptions { directory: Some(cache.path().to_owned()), ..CacheOptions::default() }, ..options() };
         let open = || shown::open(directory.spec(), options());
         for isolation in [Isolation::Uncommitted, Isolation::Committed] {
             let checked = Checked::new(&model, isolation);
@@ -330,7 +330,7 @@ proptest! {
         }
         model.checkpoint = Some(model.start().min(model.log_end()));
         let (cluster, cache) = (FakeCluster::start(&model), tempfile::tempdir().unwrap());
-        let open = || shown::open(&cluster.spec(), Options { cache_dir: Some(cache.path().to_owned()), ..options() });
+        let open = || shown::open(&cluster.spec(), Options { cache: CacheOptions { directory: Some(cache.path().to_owned()), ..CacheOptions::default() }, ..options() });
         let mut numbers = Numbers::new(plan.seed);
         let mut check = |fs: &Fs, model: &Model| {
             for isolation in [Isolation::Committed, Isolation::Uncommitted] {

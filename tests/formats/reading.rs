@@ -1,7 +1,9 @@
 //! Compares the records of all fixtures with what Kafka's own consumer received.
 
+use crate::common::fake_cluster::FakeCluster;
 use crate::common::fixtures::{self, ExpectedRecord, Partition, Reading};
 use crate::common::memory::Memory;
+use crate::common::model::Model;
 use crate::common::mounted::topicfs;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled_minimum, some_of};
@@ -23,16 +25,16 @@ use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp};
 enum Place {
     Directory,
     Memory,
-    /// In memory, in segments that a source has made: batches cross their bounds.
-    Made,
+    /// Each partition is served by a broker of its own, as `t/0`.
+    Cluster,
 }
 
-/// Calls `check` for each partition whose files hold the records that the consumer received: first on sources in memory, then
-/// on the directory. Returns the number of partitions in directories.
+/// Calls `check` for each partition whose files hold the records that the consumer received: first in memory, then in a
+/// cluster, and then on the directory. Returns the number of partitions in directories.
 fn for_each_partition(options: &Options, mut check: impl FnMut(&Fs, &str, &Partition)) -> usize {
     let in_memory = for_each_partition_in(Place::Memory, options, &mut check);
     assert!(in_memory > scaled_minimum(250), "{in_memory} partitions in memory");
-    assert_eq!(for_each_partition_in(Place::Made, options, &mut check), in_memory);
+    assert_eq!(for_each_partition_in(Place::Cluster, options, &mut check), in_memory);
     for_each_partition_in(Place::Directory, options, check)
 }
 
@@ -49,8 +51,7 @@ fn for_each_partition_in(
         for data in case.data_dirs() {
             let fs = match place {
                 Place::Directory => shown::open(data.to_str().expect("UTF-8"), options.clone()),
-                Place::Memory => Arc::new(Memory::of(&data)).shown(options.clone()),
-                Place::Made => Arc::new(Memory::of(&data).cut_every(7)).shown(options.clone()),
+                Place::Memory | Place::Cluster => Arc::new(Memory::of(&data)).shown(options.clone()),
             };
             for partition in case.partitions().iter().filter(|partition| partition.dir.starts_with(&data)) {
                 if !matches!(partition.reading, Reading::AsOnDisk | Reading::AboveLogStart(_)) {
@@ -61,7 +62,12 @@ fn for_each_partition_in(
                 if place != Place::Directory && fs.resolve(&path).is_err() {
                     continue;
                 }
-                check(&fs, &path, partition);
+                if place == Place::Cluster {
+                    let cluster = FakeCluster::start(&Model::of_fixture(partition));
+                    check(&shown::open(&cluster.spec(), options.clone()), "t/0", partition);
+                } else {
+                    check(&fs, &path, partition);
+                }
                 checked += 1;
             }
         }
@@ -138,7 +144,7 @@ fn by_offset_returns_the_exact_value() {
 #[test]
 fn by_segment_files_add_up_to_the_log() {
     for_each_partition(&Options::default(), |fs, path, _| {
-        if fs.source.tree().topics.values().flatten().any(|partition| partition.makes_segments()) {
+        if fs.source.tree().topics.values().flatten().any(|partition| partition.is_live()) {
             assert!(!shown::names(fs, path).iter().any(|name| name == "by-segment"));
             return;
         }
@@ -248,19 +254,6 @@ fn a_long_listing_of_a_source_behind_a_network_opens_no_segment() {
         }
     }
     assert_eq!(shown::read(&fs, "t/0/log"), b"value\nvalue\nvalue\n");
-}
-
-#[test]
-fn a_source_with_only_the_released_methods_gets_a_cost_and_no_services() {
-    let data = tempfile::tempdir().expect("a directory");
-    std::fs::create_dir(data.path().join("t-0")).expect("a directory");
-    let (stored, made) = (Memory::of(data.path()), Memory::of(data.path()).cut_every(7));
-    for (memory, expected) in [(stored, (false, ReadCost::Local)), (made, (true, ReadCost::Range))] {
-        let fs = Arc::new(memory).shown(Options::default());
-        let partition = fs.source.tree().topics["t"][0].clone();
-        assert_eq!((partition.makes_segments(), partition.read_cost()), expected);
-        assert!(fs.source.services().configs.is_none());
-    }
 }
 
 #[test]

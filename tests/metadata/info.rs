@@ -14,8 +14,8 @@ use crate::common::shown::{self, ShownRecord, info};
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::Options;
 use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{CacheOptions, Options};
 
 /// Cases with one data directory, of all formats, whose records are all on disk.
 fn cases() -> Vec<Case> {
@@ -296,7 +296,10 @@ fn of_shown(records: &[ShownRecord]) -> Value {
 fn large_partitions_are_counted_while_reading_and_the_counts_are_saved() {
     let (directory, all) = large();
     let cache = tempfile::tempdir().unwrap();
-    let options = || Options { cache_dir: Some(cache.path().join("c")), ..Options::default() };
+    let options = || Options {
+        cache: CacheOptions { directory: Some(cache.path().join("c")), ..CacheOptions::default() },
+        ..Options::default()
+    };
     let fs = shown::open(directory.spec(), options());
     let before = info(&fs, "t/0");
     assert_fields(

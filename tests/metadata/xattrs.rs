@@ -14,7 +14,7 @@ use crate::common::shown::{self, ShownRecord};
 use crate::common::{batch_lines, mounted};
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::{Options, ReadOptions};
 
 /// Looks up the path step by step, as the kernel does.
 fn ino(fs: &Fs, path: &str) -> u64 {
@@ -176,7 +176,10 @@ fn only_records_have_attributes() {
         assert!(matches!(fs.xattr(4711, OsStr::new(name)), Err(FsError::NoAttribute)), "{name}");
     }
     assert_eq!(FsError::NoAttribute.errno(), libc::ENODATA);
-    let off = shown::open(directory.spec(), Options { noxattr: true, ..Options::default() });
+    let off = shown::open(
+        directory.spec(),
+        Options { reading: ReadOptions { noxattr: true, ..ReadOptions::default() }, ..Options::default() },
+    );
     for error in [off.xattr(1, OsStr::new("user.kafka.key")), off.xattr_names(1)] {
         assert_eq!(error.expect_err("turned off").errno(), libc::ENOSYS);
     }

@@ -18,8 +18,8 @@ use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::fs::names::key_names;
 use topicfs::internals::fs::names::walk::ReadError;
-use topicfs::internals::opened::options::Options;
 use topicfs::internals::opened::options::topic_options::TopicOptions;
+use topicfs::internals::opened::options::{CacheOptions, Options, ReadOptions};
 use topicfs::internals::view::formats::format::Formats;
 use topicfs::internals::view::scope::Effort;
 
@@ -222,8 +222,8 @@ fn check_both(fs: &Fs, model: &Model) {
 fn options(max_memory: u64, cache: Option<&Path>) -> Options {
     Options {
         topic: TopicOptions { by_key_listed: true, ..TopicOptions::default() }.choices(),
-        by_key_max_memory: max_memory,
-        cache_dir: cache.map(Path::to_owned),
+        reading: ReadOptions { by_key_max_memory: max_memory, ..ReadOptions::default() },
+        cache: CacheOptions { directory: cache.map(Path::to_owned), ..CacheOptions::default() },
         ..Options::default()
     }
 }

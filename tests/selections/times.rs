@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::opened::options::topic_options::TopicOptions;
-use topicfs::internals::opened::options::{OnDamage, Options};
+use topicfs::internals::opened::options::{CacheOptions, OnDamage, Options};
 use topicfs::internals::view::scope::Effort;
 
 /// The latest time that a file name can express.
@@ -372,7 +372,7 @@ proptest! {
         let mut numbers = Numbers::new(plan.seed);
         let checked = Checked::new(&model, Isolation::Uncommitted);
         for _ in 0..2 {
-            let options = Options { cache_dir: Some(cache.path().to_owned()), ..Options::default() };
+            let options = Options { cache: CacheOptions { directory: Some(cache.path().to_owned()), ..CacheOptions::default() }, ..Options::default() };
             let fs = shown::open(directory.spec(), options);
             checked.check_offsets(&fs, &mut numbers);
             checked.check_periods(&fs, &mut numbers);

@@ -15,7 +15,7 @@ use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::inspect::verify::Plan as VerifyPlan;
 use topicfs::internals::log::problem::Kind as ProblemKind;
 use topicfs::internals::log::sidecar::Sidecars;
-use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::{CacheOptions, Options};
 
 fn last_stable(fs: &Fs, partition: &str) -> i64 {
     let info: serde_json::Value =
@@ -248,7 +248,10 @@ fn large() -> Directory {
 #[test]
 fn transactions_of_sealed_segments_are_saved() {
     let (directory, cache) = (large(), tempfile::tempdir().unwrap());
-    let options = || Options { cache_dir: Some(cache.path().join("c")), ..Options::default() };
+    let options = || Options {
+        cache: CacheOptions { directory: Some(cache.path().join("c")), ..CacheOptions::default() },
+        ..Options::default()
+    };
     let committed = "t/0@committed/by-offset/12000...jsonl";
     let shown = || {
         let fs = shown::open(directory.spec(), options());

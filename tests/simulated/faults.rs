@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::{CacheOptions, Options};
 
 use super::{open, text};
 use crate::common::clock::outlast;
@@ -62,7 +62,14 @@ fn empty_answers_skip_no_records_that_a_search_by_time_cannot_find() {
     let expected = cluster.fill(0, 1..5, 10);
     cluster.with(|state| state.faults = vec![Fault::EmptyAnswer; 10_000]);
     let (cache_dir, cluster_timeout) = (Some(cache.path().to_owned()), Some(Duration::from_secs(6)));
-    let fs = shown::open(&cluster.spec(), Options { cache_dir, cluster_timeout, ..Options::default() });
+    let fs = shown::open(
+        &cluster.spec(),
+        Options {
+            cache: CacheOptions { directory: cache_dir, ..CacheOptions::default() },
+            cluster_timeout,
+            ..Options::default()
+        },
+    );
     let path = "t/0/by-offset/1...tsv";
     let read = || shown::try_read(&fs, path);
     let error = read().unwrap_err().to_string();

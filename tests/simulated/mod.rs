@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use kafka_protocol::records::Compression;
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::Options;
+use topicfs::internals::opened::options::{CacheOptions, Options};
 
 use crate::common::batches::Plan;
 use crate::common::mounted::Mounted;
@@ -37,7 +37,13 @@ use crate::common::simulated::SimulatedCluster;
 const PROMISED_AGE: Duration = Duration::from_millis(100);
 
 fn open(cluster: &SimulatedCluster, cache: &Path) -> Fs {
-    shown::open(&cluster.spec(), Options { cache_dir: Some(cache.to_owned()), ..Options::default() })
+    shown::open(
+        &cluster.spec(),
+        Options {
+            cache: CacheOptions { directory: Some(cache.to_owned()), ..CacheOptions::default() },
+            ..Options::default()
+        },
+    )
 }
 
 /// Runs a script in new processes, with the mount in `$M`. Returns the exit code, the output and the messages.

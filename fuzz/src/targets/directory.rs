@@ -11,7 +11,7 @@ use std::collections::HashSet;
 use topicfs::internals::format::batch::{Batch, Decoder};
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::opened::options::topic_options::{TopicChoices, TopicOptions};
-use topicfs::internals::opened::options::{From, OnDamage, Options, UpTo};
+use topicfs::internals::opened::options::{From, OnDamage, Options, ReadOptions, UpTo};
 
 use super::batch::owned;
 use crate::LIMITS;
@@ -58,9 +58,12 @@ impl Settings {
             ..TopicOptions::default()
         };
         Options {
+            reading: ReadOptions {
+                max_batch_bytes: LIMITS.max_batch_bytes,
+                max_decoded_bytes: LIMITS.max_decoded_bytes,
+                ..ReadOptions::default()
+            },
             topic: topic.choices(),
-            max_batch_bytes: LIMITS.max_batch_bytes,
-            max_decoded_bytes: LIMITS.max_decoded_bytes,
             ..Options::default()
         }
     }

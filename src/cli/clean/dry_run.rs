@@ -190,7 +190,7 @@ impl Explainer<'_> {
     fn settings(&self, due: &Due, policy: &Policy) -> Settings {
         let options = &self.config.options;
         let limits = options.of_source().limits;
-        Settings::new(policy, &due.configs.log_config(), now(), options.dedupe_buffer_bytes, limits)
+        Settings::new(policy, &due.configs.log_config(), now(), options.appending.dedupe_buffer_bytes, limits)
     }
 }
 

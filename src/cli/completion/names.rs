@@ -53,7 +53,7 @@ impl Names {
 }
 
 fn groups(fs: &Fs) -> Option<Vec<String>> {
-    Some(match fs.source.services().coordinators {
+    Some(match fs.source.brokers() {
         Some(cluster) => cluster.groups().ok()?.found.into_iter().map(|group| group.name).collect(),
         None => fs.groups().ok()?.groups.iter().map(|lag| lag.group.name.clone()).collect(),
     })

@@ -85,7 +85,7 @@ pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> io::Result<(
         }
         let Session { fs, request, .. } = *session;
         rounds::read(
-            fs.opened(),
+            &fs.opened,
             &request.search,
             windows,
             &mut Windows { session, all: &mut all, key_order: &mut key_order },
@@ -123,7 +123,7 @@ fn warn_of_later_hits(session: &Session<'_>, all: Vec<Backward>) {
     }
     let windows = all.into_iter().filter_map(|one| one.whole.into_later_window()).collect();
     let mut first = FirstHit(None);
-    let Ok(()) = rounds::read(session.fs.opened(), &session.request.search, windows, &mut first);
+    let Ok(()) = rounds::read(&session.fs.opened, &session.request.search, windows, &mut first);
     if let FirstHit(Some(topic)) = first {
         tracing::warn!(
             "{topic} is compacted, and matches that were written during the search may have replaced older ones. Repeat \

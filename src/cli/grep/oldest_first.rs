@@ -14,10 +14,10 @@ pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> anyhow::Resu
         pieces.into_iter().partition(|piece| session.is_likely[piece.lane]);
     if request.args.follow {
         likely.extend(others);
-        return following::follow(fs.opened(), &request.search, likely, session);
+        return following::follow(&fs.opened, &request.search, likely, session);
     }
-    rounds::read(fs.opened(), &request.search, likely, session)?;
-    rounds::read(fs.opened(), &request.search, others, session)
+    rounds::read(&fs.opened, &request.search, likely, session)?;
+    rounds::read(&fs.opened, &request.search, others, session)
 }
 
 impl Receiver<Findings> for Session<'_> {

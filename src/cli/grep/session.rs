@@ -76,12 +76,12 @@ impl<'a> Session<'a> {
         request: &'a Request<'a>,
         report: &'a Mutex<Report>,
     ) -> anyhow::Result<Self> {
-        let names = Names::new(fs.opened(), &request.names)?;
-        names.gaps(fs.opened()).iter().for_each(|gap| report.lock().add_gap(None, gap));
+        let names = Names::new(&fs.opened, &request.names)?;
+        names.gaps(&fs.opened).iter().for_each(|gap| report.lock().add_gap(None, gap));
         let printer = Printer::new(request.args, &request.search);
         let print = &request.args.print;
-        let bounds = request.bounds.clone().with_groups(fs.opened())?;
-        let out = print.output(fs.opened());
+        let bounds = request.bounds.clone().with_groups(&fs.opened)?;
+        let out = print.output(&fs.opened);
         let bookmark = print.open_bookmark(fs, &request.search.query.condition, request.purpose())?;
         Ok(Self {
             fs,
@@ -125,7 +125,7 @@ impl<'a> Session<'a> {
 
     fn plan(&mut self, wanted: Vec<Wanted>) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
         let Some(bookmark) = self.bookmark.as_mut().filter(|_| !wanted.is_empty()) else {
-            let mut plans = plan::plan(self.fs.opened(), &wanted);
+            let mut plans = plan::plan(&self.fs.opened, &wanted);
             // The neighbours of a hit have other keys.
             let Search { query, context, .. } = &self.request.search;
             if let Some(key) = query.condition.key().filter(|_| *context == [0, 0]) {
@@ -133,8 +133,8 @@ impl<'a> Session<'a> {
             }
             return Ok(plans);
         };
-        let plans = bookmark.plan(self.fs.opened(), wanted)?;
-        bookmark.begin(self.fs.opened(), &plans)?;
+        let plans = bookmark.plan(&self.fs.opened, wanted)?;
+        bookmark.begin(&self.fs.opened, &plans)?;
         bookmark.take_vanished().inspect(|gap| self.report.lock().add_gap(None, gap));
         Ok(plans)
     }
@@ -142,14 +142,14 @@ impl<'a> Session<'a> {
     fn add_lanes(&mut self) -> anyhow::Result<Vec<Wanted>> {
         // A partition that comes later has only new records.
         let is_later = self.printer.lanes() > 0;
-        let selected = self.names.take_new(self.fs.opened());
-        let views = self.fs.opened().views_of_all(selected.iter().map(|one| &*one.partition))?;
+        let selected = self.names.take_new(&self.fs.opened);
+        let views = self.fs.views_of_all(selected.iter().map(|one| &*one.partition))?;
         topic_gaps::of_search(views.iter().map(|view| &**view))
             .inspect(|gap| self.report.lock().add_gap(None, gap));
         // A bookmark needs all its partitions.
         let key = self.request.search.query.condition.key().filter(|_| !is_later && self.bookmark.is_none());
         let ruled_out =
-            key.map(|key| key_partitions::ruled_out(self.fs.opened(), key, views.iter())).unwrap_or_default();
+            key.map(|key| key_partitions::ruled_out(&self.fs.opened, key, views.iter())).unwrap_or_default();
         let mut wanted = Vec::new();
         for (one, view) in
             selected.iter().zip(views).filter(|(one, _)| !ruled_out.contains(&one.partition.name))

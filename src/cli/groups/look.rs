@@ -45,7 +45,7 @@ fn keep_topics(fs: &Fs, args: &GroupsArgs, groups: &mut Vec<GroupLag>) -> anyhow
         let is_read = groups.iter().flat_map(GroupLag::with_pending).any(|one| named.has(&one.name()));
         ensure!(
             is_read || !named.partitions(&fs.source).is_empty(),
-            hints::absence(fs.opened(), text, "no such topic or partition")
+            hints::absence(&fs.opened, text, "no such topic or partition")
         );
     }
     let named = Named::new(&args.reset.topics)?;
@@ -88,7 +88,7 @@ pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
     if !has_rows && !args.reset.is_wanted() && !args.reset.topics.is_empty() {
         let topics = args.reset.topics.join(", ");
         // Brokers leave out the groups and topics that the user may not describe.
-        let hidden = fs.source.services().coordinators.as_ref().map_or("", |_| " that this user may see");
+        let hidden = fs.source.brokers().as_ref().map_or("", |_| " that this user may see");
         notes.push(format!("found no committed offset and no assignment for {topics}{hidden}"));
     }
     notes.iter().for_each(|note| eprintln!("topicfs: {note}"));

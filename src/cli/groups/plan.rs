@@ -191,7 +191,7 @@ fn change(
 /// Says how to move a group whose next record can't be read.
 fn way_past(fs: &Fs, place: &GroupPartition) -> String {
     let name = place.name();
-    let served = fs.source.services().brokers.and_then(|cluster| {
+    let served = fs.source.brokers().and_then(|cluster| {
         first_served(cluster, &name, place.position().ok()?..Offset(place.ends.end?), fs.source.limits())
     });
     match served {

@@ -46,9 +46,7 @@ pub(super) fn run(fs: &Fs, args: &GroupsArgs, lag: &GroupLag) -> anyhow::Result<
 
 /// Returns the broker that takes the group's commits, or the reason why none does. That of a new group is not known yet.
 fn coordinator<'a>(fs: &'a Fs, group: &Group) -> anyhow::Result<(&'a Cluster, Option<BrokerId>)> {
-    let Some(cluster) = fs.source.services().coordinators else {
-        bail!("--execute needs a live cluster as SOURCE")
-    };
+    let Some(cluster) = fs.source.brokers() else { bail!("--execute needs a live cluster as SOURCE") };
     match group.member_count() {
         Some(0) => Ok((cluster, group.coordinator)),
         Some(count) => bail!(

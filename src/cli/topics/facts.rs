@@ -9,7 +9,7 @@ use crate::catalog::abandoned::Abandoned;
 use crate::client::{BrokerId, Cluster, Metadata};
 use crate::fs::mounted::Fs;
 use crate::log::partition::{Partition, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
 use crate::opened::options::topic_options::TopicChoices;
 use crate::units::{Offset, PartitionId};
@@ -71,7 +71,7 @@ pub(super) struct Replication {
 pub(super) fn of_topics(fs: &Fs, tree: &Tree, names: &[&str]) -> Vec<TopicFacts> {
     // Without this, the offsets of the last partitions would expire before their turn, and be requested again.
     fs.source.begin_scan();
-    let brokers = fs.source.services().brokers;
+    let brokers = fs.source.brokers();
     let metadata = brokers.map(Cluster::last_metadata);
     let all = names.iter().flat_map(|name| tree.numbered(name)).map(|partition| &**partition);
     look_at_all(

@@ -9,7 +9,7 @@ use super::facts::TopicFacts;
 use crate::fs::mounted::Fs;
 use crate::log::LogError;
 use crate::log::partition::look_at_all;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::units::{Offset, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 use crate::write::append::now;
@@ -48,7 +48,7 @@ pub(super) fn of(fs: &Fs, topic: &TopicFacts) -> anyhow::Result<Vec<Bar>> {
         topic.by_partition.iter().all(|one| one.unreadable.is_none()),
         "a partition can't be read"
     );
-    let snapshots: Vec<_> = fs.opened().views_of(&topic.topic)?.into_iter().map(Snapshot::new).collect();
+    let snapshots: Vec<_> = fs.views_of(&topic.topic)?.into_iter().map(Snapshot::new).collect();
     let ask = |time| look_at_all(snapshots.iter().map(|one| &*one.partition), Detail::Time(time));
     ask(Timestamp(0));
     let firsts = snapshots.iter().map(|one| one.next_time(Timestamp(0))).collect::<Result<Vec<_>, _>>()?;

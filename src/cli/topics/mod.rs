@@ -96,7 +96,7 @@ fn report_gaps(fs: &Fs, topics: &[TopicFacts]) -> u8 {
     let of_source = ("", [tree.archive_gaps(), &tree.listing_gaps(&|_| true)].concat());
     let of_topics = topics
         .iter()
-        .map(|topic| (&*topic.topic, topic_gaps::of_overview(fs.opened(), &fs.source.tree(), &topic.topic)));
+        .map(|topic| (&*topic.topic, topic_gaps::of_overview(&fs.opened, &fs.source.tree(), &topic.topic)));
     let mut named = HashSet::new();
     let mut all = Vec::new();
     for (topic, gaps) in std::iter::once(of_source).chain(of_topics) {
@@ -160,7 +160,7 @@ fn note_missing_rights(fs: &Fs, topics: &[TopicFacts]) {
             .then_some("policies need the DESCRIBE_CONFIGS ACL on the topics"),
     ];
     let rights: Vec<_> = rights.into_iter().flatten().collect();
-    if fs.source.services().brokers.is_some() && !rights.is_empty() {
+    if fs.source.brokers().is_some() && !rights.is_empty() {
         eprintln!("topicfs: `-` means unknown: {}", rights.join("; "));
     }
 }

@@ -102,8 +102,8 @@ enum Task {
 impl CleanerThread {
     fn run(&mut self, stopped: &Receiver<()>) {
         sys::lower_io_priority();
-        let retention = Duration::from_millis(self.options.retention_check_interval_ms);
-        let compaction = Duration::from_millis(self.options.cleaner_backoff_ms);
+        let retention = Duration::from_millis(self.options.appending.retention_check_interval_ms);
+        let compaction = Duration::from_millis(self.options.appending.cleaner_backoff_ms);
         let mut due =
             [(Task::Retention, retention, Instant::now()), (Task::Compaction, compaction, Instant::now())];
         while stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
@@ -167,7 +167,7 @@ impl CleanerThread {
         if !is_enabled {
             return;
         }
-        let map_bytes = self.options.dedupe_buffer_bytes;
+        let map_bytes = self.options.appending.dedupe_buffer_bytes;
         let done = catch_unwind(AssertUnwindSafe(|| match task {
             Task::Retention => job.retain().map(|retained| {
                 self.removed.retained(&retained);

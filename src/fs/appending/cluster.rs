@@ -45,7 +45,7 @@ pub(super) fn create_in_cluster(
         ));
     }
     check_new_topic(call, topic)?;
-    if !call.options.allow_cluster_topics {
+    if !call.options.appending.allow_create {
         return Err(FsError::refused("to create topics in a live cluster, mount with -o allow_create=true"));
     }
     cluster.create_topic(topic).map_err(|error| creation_error(call, refusals, &error))

@@ -225,7 +225,7 @@ impl Writing {
             self.refusals.add(&file.destination.path(call), &error.to_string());
         })?;
         self.written.lock().push((file.clone(), sink.path().to_owned()));
-        let options = line_options(call.options, topic, &call.configs_of(topic));
+        let options = line_options(&call.options, topic, &call.configs_of(topic));
         Ok(LineWriter::new(file.format, sink).with_options(options).with_encoder(encoder(call, topic)))
     }
 
@@ -257,7 +257,7 @@ impl Writing {
                 (cluster.topic(topic, config).map_err(|error| WriteError::Append(error.into()))?, None)
             }
             None => {
-                if let Some(warning) = replicas_warning(call.cluster, &first.name)
+                if let Some(warning) = replicas_warning(&call.cluster, &first.name)
                     .filter(|_| self.appenders(Some(topic)).is_empty())
                 {
                     tracing::warn!("{warning}");
@@ -307,7 +307,7 @@ impl Writing {
         let owned = self.directory_of(directory).ok_or(FsError::ReadOnly)?;
         let config = call.configs_of(&key.topic).log_config();
         if self.opened_appender(call, key)?.is_none()
-            && let Some(warning) = replicas_warning(call.cluster, &partition.name)
+            && let Some(warning) = replicas_warning(&call.cluster, &partition.name)
         {
             tracing::warn!("{warning}");
         }

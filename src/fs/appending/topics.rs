@@ -54,7 +54,7 @@ impl Writing {
             _ => return Err(FsError::refused("only topics and partitions can be removed")),
         };
         let partitions = current_partitions(call, topic);
-        if !call.options.allow_delete {
+        if !call.options.appending.allow_delete {
             return Err(FsError::refused("to delete topics or partitions, mount with -o allow_delete=true"));
         }
         self.check_cluster(call)?;
@@ -121,7 +121,7 @@ impl Writing {
     fn check_cluster(&self, call: &Call<'_>) -> Result<(), FsError> {
         let cluster = self.directories.iter().find_map(|directory| cluster_of(directory));
         match cluster {
-            Some(id) if !call.options.allow_cluster_topics => Err(FsError::Refused {
+            Some(id) if !call.options.appending.allow_cluster_topics => Err(FsError::Refused {
                 reason: format!(
                     "can't create or delete topics here: the directory belongs to cluster {id}, and a broker renames \
                      partitions that its metadata doesn't list to -stray. Use an empty directory, or override this with \

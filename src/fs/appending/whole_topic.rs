@@ -63,7 +63,7 @@ pub(crate) fn line_options(all: &Options, topic: &str, configs: &TopicConfigs) -
         csv,
         may_have_rules,
         retention_ms: configs.retention_of_own_times(),
-        is_strict: all.client.is_strict,
+        is_strict: all.appending.is_strict,
         ..LineOptions::default()
     }
 }

@@ -27,7 +27,7 @@ impl Writing {
                 refusals.note_loss(&destination, Audience::SyncWithoutWrites);
             }))
         };
-        (self.cluster.is_some() && call.options.client.writes_behind)
+        (self.cluster.is_some() && call.options.appending.writes_behind)
             .then(|| file.backlog.get_or_init(new).clone())
     }
 

@@ -70,7 +70,7 @@ pub(super) fn is_known_empty(call: &Call<'_>, node: &Node) -> bool {
     let is_empty = |(key, offsets): &(PartitionKey, Range<Offset>)| {
         call.partition(key).and_then(|log| count_within(&log, offsets)).is_ok_and(|count| count == 0)
     };
-    call.source.on_demand().is_some()
+    call.source.live().is_some()
         && node.format().is_some_and(|format| format.header().is_empty())
         && selections(call, node).is_ok_and(|selections| selections.iter().all(is_empty))
 }
@@ -110,7 +110,7 @@ pub(in crate::fs) fn selections(
     for (key, offsets) in partitions.iter_mut().filter(|(_, offsets)| is_at_opening(offsets.start)) {
         let log = call.partition(key)?;
         // The end of stored segments is only known after reading the last one.
-        let end = match log.partition.makes_segments() {
+        let end = match log.partition.is_live() {
             true => log.end()?,
             false => log.segments()?.last().map_or(Offset(0), |last| last.min_offset()),
         };
@@ -140,7 +140,7 @@ fn rendered(format: Format, bytes: u64, records: u64) -> u64 {
 /// Estimates the bytes that these offsets take on disk, and the number of their records.
 pub(in crate::fs) fn stored(log: &Snapshot, offsets: &Range<Offset>) -> Result<(u64, u64), FsError> {
     let (mut bytes, mut count) = (0_u64, 0_u64);
-    if log.partition.makes_segments() {
+    if log.partition.is_live() {
         count = count_within(log, offsets)?;
         let all = common(&(log.start()?..log.end()?), &(Offset(0)..Offset(i64::MAX)));
         // The reported size is a few seconds old, so it may be 0 for a log with records.

@@ -75,7 +75,7 @@ impl EarlierEnds {
 impl LogEnd {
     fn of(call: &Call<'_>, key: &PartitionKey) -> Option<Self> {
         let log = call.partition(key).ok()?;
-        if log.partition.makes_segments() {
+        if log.partition.is_live() {
             return log.partition.known_end().map(Self::Reported);
         }
         Some(log.segments().ok()?.last().map_or(Self::Reported(Offset(0)), |last| Self::InSegment {

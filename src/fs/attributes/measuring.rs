@@ -86,7 +86,7 @@ impl SizeRequest<'_> {
             let mut wait = wait.lock();
             wait.update(done, expected);
             let is_huge = fs.source.read_cost().is_far() && rest_stored >= HUGE_DOWNLOAD;
-            if is_huge || began.elapsed() >= fs.options.measure_wait {
+            if is_huge || began.elapsed() >= fs.options.reading.measure_wait {
                 wait.log();
             }
         }
@@ -97,7 +97,7 @@ impl SizeRequest<'_> {
         let Self { fs, caller, ino, is_wanted, .. } = *self;
         let measurement =
             fs.open_files.measuring.begin(ino, &fs.data_directory_of(ino), Measurable::File(content.clone()));
-        let overdue = Instant::now() + fs.options.measure_wait;
+        let overdue = Instant::now() + fs.options.reading.measure_wait;
         let mut deadline = overdue.min(Instant::now() + REPORT_INTERVAL);
         while !fs.waiting(is_wanted).wait_for(&measurement, WaitsFor::Size, Some(deadline)) {
             let has_last_size = fs.open_files.reported_sizes.last_exact(caller, ino).is_some();
@@ -120,7 +120,7 @@ impl SizeRequest<'_> {
         let last_size = fs.open_files.reported_sizes.last_exact(caller, ino).map_or(0, |last| last.size);
         let from = last_size.max(fs.contents.progress(node).len);
         let is_follower = last_size > 0 || fs.open_files.end_readers.contains(ino);
-        let has_limit = fs.options.client.download_limit.is_some();
+        let has_limit = fs.options.reading.download_limit.is_some();
         let mut done = 0;
         loop {
             if done > 0 || !is_follower {

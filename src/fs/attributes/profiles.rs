@@ -70,7 +70,7 @@ impl Profiles {
         let sizes = profile.predict(&places, excerpt);
         // This partition may have larger records than the sampled one. A smaller reported size proves nothing, since it leaves tiered
         // segments out.
-        let is_borrowed = sampled.label != log.partition.label && log.partition.makes_segments();
+        let is_borrowed = sampled.label != log.partition.label && log.partition.is_live();
         let reported = is_borrowed.then(|| log.partition.stored_bytes(0)).flatten().unwrap_or(0);
         let whole = Excerpt { offsets: ALL_OFFSETS, last_records: None };
         let factor = (reported as f64 / profile.predict(&places, &whole).stored).max(1.0);

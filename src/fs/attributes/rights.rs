@@ -98,7 +98,7 @@ impl Rights {
 
     /// Returns the owner, group and mode that the kernel checks for `node`.
     pub(super) fn owner_of(&self, call: &Call<'_>, node: &Node) -> Owner {
-        if call.options.access == Access::OwnerOnly {
+        if call.options.sharing.access == Access::OwnerOnly {
             return self.owner;
         }
         if let Some(team) = self.team.get() {
@@ -178,11 +178,11 @@ impl Rights {
             }
         }
         let mut permissions = vec![self.permission_cache.of_file(path, &metadata)];
-        let access_path = match call.options.follow_symlinks && self.permission_cache.is_link(path, &metadata)
-        {
-            true => AccessPath::To(path.to_owned()),
-            false => path_to(call, &snapshot.partition),
-        };
+        let access_path =
+            match call.options.reading.follow_symlinks && self.permission_cache.is_link(path, &metadata) {
+                true => AccessPath::To(path.to_owned()),
+                false => path_to(call, &snapshot.partition),
+            };
         // If all partitions have the same parent directories, the root of the mount has their permissions already.
         if paths_of_source(call) != [access_path.clone()] {
             permissions.extend(self.look_up_path(&access_path)?.below());
@@ -235,7 +235,7 @@ impl Rights {
     /// Returns the permissions that a user needs to read all of `origin`. `None` if they are unknown.
     pub(super) fn permissions_of(&self, call: &Call<'_>, origin: &Origin) -> Option<Arc<Vec<Rules>>> {
         let (tree, spec, sought) = (call.source.tree(), call.source.spec.clone(), origin.clone());
-        let follows_links = call.options.follow_symlinks;
+        let follows_links = call.options.reading.follow_symlinks;
         let tars: BTreeSet<_> = match origin {
             Origin::TarFiles => {
                 call.source.paths().into_iter().map(attached::tar_around).collect::<Option<_>>()?

@@ -193,7 +193,7 @@ pub(crate) fn read_mode(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node, content
 
 /// Whether the kernel may read a source file directly.
 fn passes_through(call: &Call<'_>, file: &SourceFile) -> bool {
-    match call.options.passthrough {
+    match call.options.reading.passthrough {
         Passthrough::ReadOnly => file.is_on_read_only(),
         Passthrough::Always => file.on_disk().is_some(),
         Passthrough::Never => false,

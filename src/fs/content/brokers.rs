@@ -15,11 +15,11 @@ pub(crate) fn names(call: &Call<'_>) -> impl Iterator<Item = (&'static str, Node
         ("brokers.jsonl", Node::Brokers(OverviewForm::Json)),
         ("brokers.tsv", Node::Brokers(OverviewForm::Text)),
     ];
-    call.source.services().brokers.map(|_| names).into_iter().flatten()
+    call.source.brokers().map(|_| names).into_iter().flatten()
 }
 
 pub(super) fn text(call: &Call<'_>, form: OverviewForm) -> Result<Vec<u8>, FsError> {
-    let cluster = call.source.services().brokers.ok_or(FsError::NotFound)?;
+    let cluster = call.source.brokers().ok_or(FsError::NotFound)?;
     let metadata = cluster.metadata().map_err(|error| FsError::Source {
         path: call.source.spec.clone(),
         source: std::io::Error::other(error),

@@ -89,7 +89,7 @@ fn refused_lines(fs: &Fs, tree: &Tree) -> Vec<Problem> {
         .map(|writing| [writing.refusals.problems(), writing.remarks.problems()].concat())
         .unwrap_or_default();
     refused.append(&mut fs.views.remarks.problems());
-    if fs.options.access != Access::OwnerOnly && fs.source.has_local_files() {
+    if fs.options.sharing.access != Access::OwnerOnly && fs.source.has_local_files() {
         let is_there = |path: &Path| tree.topics.values().flatten().any(|one| one.origin.path() == path);
         for problem in refused.iter_mut().filter(|problem| !is_there(&problem.file)) {
             "input for a partition that is gone; the mount's log has the cause"

@@ -32,8 +32,8 @@ struct GeneratedLines {
 impl ManifestText {
     /// Lists the files of the source as they are now.
     pub(crate) fn from_source(call: &Call<'_>, form: Form) -> Self {
-        let options = call.options;
-        let links = if options.follow_symlinks { Links::Followed } else { Links::Listed };
+        let options = &call.options;
+        let links = if options.reading.follow_symlinks { Links::Followed } else { Links::Listed };
         let left = call.source.paths().into_iter().flat_map(|path| manifest::list(path, links)).collect();
         let limits = options.of_source().limits;
         let pool = call.source.pool().clone();

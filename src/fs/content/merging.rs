@@ -9,7 +9,7 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AllKey, AllKind, AllRecords};
 use crate::log::partition::{Partition, announce, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::units::{Offset, Period};
 use crate::view::find::merged::{Merged, Share};
 use crate::view::find::passing::{Filter, Passing};

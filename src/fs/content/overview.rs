@@ -11,7 +11,7 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
 use crate::fs::names::node::OverviewForm;
 use crate::log::partition::{Partition, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::metadata::{self, CHEAP_PARTITIONS, STAT_TIMEOUT, TIMEOUT};
 use crate::threads::side_threads::SideThread;
 use crate::view::records::partition_view::PartitionView;

@@ -20,8 +20,7 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
         Node::Readme => {
             let begin = if call.is_writable { readmes::FOR_APPENDING } else { readmes::READ_ONLY };
             let text = [begin, readmes::README].concat();
-            if call.source.services().brokers.is_some() { readmes::of_cluster(&text) } else { text }
-                .into_bytes()
+            if call.source.brokers().is_some() { readmes::of_cluster(&text) } else { text }.into_bytes()
         }
         node if node.is_topic_readme() => readmes::TOPIC.into(),
         Node::Ignore => ignore_file(call),

@@ -15,7 +15,7 @@ use crate::log::gap::Gap;
 use crate::log::metadata::ClusterConfigs;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::quick_summary::QuickSummary;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::topic_gaps;
 use crate::units::{Offset, PartitionId};
 use crate::view::reports::coordinators::lag::LogEnds;

@@ -40,7 +40,7 @@ pub(super) const IN_ROOT: [(&str, CoordinatorNode); 3] = [
 
 /// Returns the files of a group by name. A live cluster and a backup have no history of commits.
 fn group_files(call: &Call<'_>) -> impl Iterator<Item = (&'static str, GroupFile)> {
-    let has_history = call.source.services().coordinators.is_none() && call.source.backup().is_none();
+    let has_history = call.source.brokers().is_none() && call.source.backup().is_none();
     let commits = has_history.then_some((answers::COMMITS, GroupFile::Commits));
     commits.into_iter().chain([
         ("info.json", GroupFile::Info),

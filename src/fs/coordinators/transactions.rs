@@ -57,7 +57,7 @@ fn near_transactions(call: &Call<'_>) -> Option<Vec<TransactionalId>> {
 
 /// Asks the leader of a partition for its open transactions, or in a directory the coordinators.
 pub(crate) fn open_elsewhere(call: &Call<'_>, partition: &Arc<Partition>) -> OpenElsewhere {
-    if call.source.services().coordinators.is_some() {
+    if call.source.brokers().is_some() {
         let OpenTransactions { found, not_searched } =
             call.coordinators.open_transactions(std::slice::from_ref(partition));
         let mut open: Vec<_> = found.into_iter().map(|(_, open)| open).collect();

@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use crate::client::Cluster;
 use crate::fs::appending::cleaner::RemovalCounts;
 use crate::fs::mounted::Fs;
 use crate::log::problem::Kind;
@@ -218,7 +219,7 @@ fn add_buckets(fs: &Fs, text: &mut Exposition) {
 }
 
 fn add_cluster(fs: &Fs, text: &mut Exposition) {
-    let traffic = fs.source.services().traffic.unwrap_or_default();
+    let traffic = fs.source.brokers().map(Cluster::traffic).unwrap_or_default();
     text.counter("topicfs_cluster_requests_total", "Requests to the brokers of a live cluster.")
         .one(traffic.requests);
     text.counter("topicfs_cluster_unanswered_total", "Requests to brokers that got no answer.")

@@ -68,8 +68,7 @@ impl Fs {
     /// Returns the reason why a table about groups or transactions has no lines.
     pub(crate) fn why_empty(&self, node: &Node) -> Option<String> {
         let Node::Coordinator(node) = node else { return None };
-        let hidden =
-            if self.source.services().coordinators.is_some() { " that this user may see" } else { "" };
+        let hidden = if self.source.brokers().is_some() { " that this user may see" } else { "" };
         Some(match node {
             CoordinatorNode::GroupsTsv | CoordinatorNode::GroupsJsonl | CoordinatorNode::Groups => {
                 format!("there is no group{hidden}")

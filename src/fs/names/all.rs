@@ -18,7 +18,7 @@ use crate::fs::names::tails::{TailOf, TailStart, Tails, Window};
 use crate::fs::names::{by_key, key_names, table};
 use crate::fs::narrowing;
 use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::key_partitions;
 use crate::opened::time_names::{ByTime, Unit};
 use crate::opened::topic_gaps;
@@ -82,7 +82,7 @@ fn head_or_tail(
         let ends = merge(&snapshots, key.isolation, &all).first(count)?;
         for (snapshot, end) in snapshots.iter().zip(ends.iter()) {
             // The lost end of a partition that has no record left may belong to the head.
-            if !snapshot.partition.makes_segments() && snapshot.nth_at(*end, 0)?.is_none() {
+            if !snapshot.partition.is_live() && snapshot.nth_at(*end, 0)?.is_none() {
                 snapshot.check_losses(&(*end..ALL_OFFSETS.end))?;
             }
         }

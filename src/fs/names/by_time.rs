@@ -81,7 +81,7 @@ fn named_time(call: &Call<'_>, key: &PartitionKey, named: ByTime) -> Result<Node
 pub(super) fn start_of(snapshot: &Snapshot, period: Period, end: Offset) -> Result<Offset, FsError> {
     let (partition, log_start) = (&snapshot.partition, snapshot.start()?);
     let query = TimeQuery::AtOrAfter(period.from);
-    let found = if partition.is_fetched_on_demand() { partition.find_time(query)? } else { None };
+    let found = if partition.is_live() { partition.find_time(query)? } else { None };
     Ok(found.map_or(log_start, |found| found.map_or(end, |(first, _)| first.min(end)).max(log_start)))
 }
 

@@ -13,7 +13,7 @@ use crate::fs::names::selection::{Coverage, NodeSelection};
 use crate::fs::names::tails::{self, TailStart};
 use crate::fs::open_files::handles::Handles;
 use crate::log::partition::ALL_OFFSETS;
-use crate::log::source::on_demand::Visit;
+use crate::log::source::live::Visit;
 use crate::view::scope::Isolation;
 
 /// Whether a new look-up could return the same node: its segments are still the same, and its first record is not
@@ -72,7 +72,7 @@ pub(crate) fn check_in_place_changes(call: &Call<'_>, node: &Node) -> Result<(),
 /// # Errors
 /// If a live cluster doesn't answer.
 pub(crate) fn confirm_ends(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
-    let Some(source) = call.source.on_demand().filter(|_| !node.is_dir()) else { return Ok(()) };
+    let Some(source) = call.source.live().filter(|_| !node.is_dir()) else { return Ok(()) };
     source.note_visit(Visit::File);
     let Some(selection) = NodeSelection::of(call, node) else { return Ok(()) };
     if let Node::OfAll(key, _) = node {

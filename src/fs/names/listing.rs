@@ -18,7 +18,7 @@ use crate::fs::names::{all, by_time, dumps, key_listing, offsets, source_files};
 use crate::fs::schemas;
 use crate::input::LineFormat;
 use crate::log::LogError;
-use crate::log::source::on_demand::Visit;
+use crate::log::source::live::Visit;
 use crate::opened::options::Listing;
 use crate::units::Offset;
 use crate::view::files::measuring::Goal;

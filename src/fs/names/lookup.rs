@@ -388,7 +388,7 @@ fn range(
 pub(super) fn has_item(call: &Call<'_>, key: &PartitionKey, item: &Item) -> Result<bool, FsError> {
     Ok(match item {
         // Segments that a source makes as it reads are not shown.
-        Item::BySegment => !call.view(key)?.partition.makes_segments(),
+        Item::BySegment => !call.view(key)?.partition.is_live(),
         Item::Segments | Item::DumpDir => call.view(key)?.partition.origin.local().is_some(),
         _ => true,
     })

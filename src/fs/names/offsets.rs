@@ -100,7 +100,7 @@ pub(crate) fn number_file(call: &Call<'_>, key: &PartitionKey, number: Number) -
 pub(crate) fn check_gaps(call: &Call<'_>, key: &PartitionKey, number: Number) -> Result<(), FsError> {
     let log = call.partition(key)?;
     match number {
-        _ if log.partition.makes_segments() => {}
+        _ if log.partition.is_live() => {}
         Number::Earliest => log.obey(log.gaps_before(&ALL_OFFSETS)?)?,
         Number::Latest | Number::LastStable => {
             log.check_uploads(log.end()?.plus(-1)..ALL_OFFSETS.end)?;

@@ -6,7 +6,7 @@ use crate::fs::names::grammar::{ByOffset, HeadOrTail, OffsetExpr, README, RangeE
 use crate::fs::names::node::{AllItem, Item, Node, Records};
 use crate::fs::names::{all, lookup, table};
 use crate::log::partition::ALL_OFFSETS;
-use crate::log::source::on_demand::Freshness;
+use crate::log::source::live::Freshness;
 use crate::opened::time_names::Unit;
 use crate::units::Offset;
 use crate::view::scope::Isolation;
@@ -80,11 +80,11 @@ impl Reach {
             let partition = &call.view(key).ok()?.partition;
             match key.isolation {
                 Isolation::ReadUncommitted => partition.known_end(),
-                Isolation::ReadCommitted => partition.history()?.last_seen_stable(partition),
+                Isolation::ReadCommitted => partition.live()?.last_seen_stable(partition),
             }
         };
         match self {
-            _ if call.source.on_demand().is_none() => Freshness::Loose,
+            _ if call.source.live().is_none() => Freshness::Loose,
             Self::Nothing | Self::Growing => Freshness::Loose,
             Self::Below(end) if known_end().is_some_and(|known| end <= known) => Freshness::Loose,
             Self::Below(_) => Freshness::Recent,

@@ -37,7 +37,7 @@ impl Fs {
         };
         match meant {
             Some(meant) => Some(did_you_mean(&meant)),
-            None => in_earlier_run(self.opened(), &names).or_else(older).or_else(|| nearest(self, &names)),
+            None => in_earlier_run(&self.opened, &names).or_else(older).or_else(|| nearest(self, &names)),
         }
     }
 }

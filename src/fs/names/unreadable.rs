@@ -16,7 +16,7 @@ use crate::fs::names::grammar::README;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey, UnreadableName};
 use crate::fs::names::{all, lookup};
 use crate::log::LogError;
-use crate::log::source::on_demand::Freshness;
+use crate::log::source::live::Freshness;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// Returns the stand-in for a name whose look-up has failed. Returns the error if it doesn't say that the source is
@@ -74,7 +74,7 @@ pub(crate) fn child_for(
 
 /// Returns the partition whose offsets the source has to report for a name that listings have.
 fn asked_for_offsets<'a>(call: &Call<'_>, parent: &'a Node, name: &str) -> Option<&'a PartitionKey> {
-    call.source.on_demand()?;
+    call.source.live()?;
     match parent {
         Node::Partition(key) => call.growing_format(name, [(); 2]).map(|_| key),
         Node::Of(key, Item::Offsets) => (name != README).then_some(key),

@@ -24,7 +24,7 @@ use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::Content;
 use crate::fs::{narrowing, schemas};
 use crate::log::pattern::has_wildcards;
-use crate::log::source::on_demand::MAX_UNCACHED_PARTITIONS;
+use crate::log::source::live::MAX_UNCACHED_PARTITIONS;
 use crate::threads::progress::Total;
 use crate::units::Offset;
 use crate::units::TopicPartition;

@@ -127,7 +127,7 @@ impl FollowFile {
         let file = new(key.isolation, Watches::of_partition(call, &view));
         let start = first_offset(&view.snapshot(key.isolation)?, start_of(&view))?;
         // In an outage, a cluster's follower waits for the watch. A directory's watch may be later than a reader.
-        let watched = if view.partition.is_fetched_on_demand() { file.watches.all() } else { Vec::new() };
+        let watched = if view.partition.is_live() { file.watches.all() } else { Vec::new() };
         file.following.add_watched(view, start, watched);
         Ok(file)
     }

@@ -131,7 +131,7 @@ impl Waiting<'_> {
             }
             // With a partitioner, only the look-up knows which index it needs.
             Node::OfAll(_, AllItem::ByKey)
-                if name != README && self.call.options.client.key_partitioner.is_none() =>
+                if name != README && self.call.options.reading.key_partitioner.is_none() =>
             {
                 self.building_all(&parent)
             }
@@ -149,7 +149,7 @@ impl Waiting<'_> {
     fn building(&self, key: &PartitionKey) -> Result<Option<Arc<Measurement>>, FsError> {
         let view = self.call.view(key)?;
         // The look-up itself indexes a cluster, so that the partitions share their round trips.
-        if view.partition.is_fetched_on_demand() || !view.is_key_index_far()? {
+        if view.partition.is_live() || !view.is_key_index_far()? {
             return Ok(None);
         }
         // All views of the partition share this index.

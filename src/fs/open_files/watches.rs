@@ -38,7 +38,7 @@ impl Watches {
     /// Watches the directories in which partitions may be created. So far all partitions of the topic count as new. A
     /// cluster reports a new partition as a change of the others.
     pub(crate) fn of_topic(call: &Call<'_>, topic: &str) -> Self {
-        let watched = Mutex::new(call.source.watch_data_directories(call.watch));
+        let watched = Mutex::new(call.source.watch_data_directories(&call.watch));
         Self { watched, known: Some(KnownPartitions::new(topic, [])) }
     }
 

@@ -92,12 +92,12 @@ impl Plan {
         let mut work = Vec::new();
         for (number, job) in jobs.iter().enumerate() {
             // The segments of a live cluster come about while it is read.
-            match if job.partition.makes_segments() { 0 } else { job.segments.len() } {
+            match if job.partition.is_live() { 0 } else { job.segments.len() } {
                 0 => work.push((number, None)),
                 count => work.extend((0..count).map(|segment| (number, Some(segment)))),
             }
         }
-        let cluster = source.services().brokers.cloned();
+        let cluster = source.brokers().cloned();
         Self {
             top,
             jobs,
@@ -168,14 +168,14 @@ impl Plan {
             report.into_iter().for_each(&mut *emit);
             Ok(())
         });
-        if let Some(job) = self.jobs.iter().find(|job| job.partition.makes_segments()) {
+        if let Some(job) = self.jobs.iter().find(|job| job.partition.is_live()) {
             emit(self.unchecked.into_report(job.partition.source_name()));
         }
     }
 
     /// The size of a live cluster's logs is only known in offsets.
     fn total(&self) -> Total {
-        if !self.jobs.iter().any(|job| job.partition.makes_segments()) {
+        if !self.jobs.iter().any(|job| job.partition.is_live()) {
             return Total::ScannedBytes(self.bytes().unwrap_or(0));
         }
         let places = self.jobs.iter().flat_map(|job| Places::new(&job.partition, &job.segments));
@@ -191,7 +191,7 @@ impl Plan {
         progress: Progress<'_>,
     ) -> Option<Report> {
         let job = &self.jobs[job];
-        if job.partition.makes_segments() {
+        if job.partition.is_live() {
             return Some(job.fetch_and_check(self.cluster.as_ref(), &self.unchecked, progress));
         }
         if let Some(number) = segment {

@@ -10,7 +10,7 @@ impl DraftRun<'_> {
     /// Returns the document with the ACLs. If they can't be read, it is that of an earlier run.
     pub(super) fn save_acls(&mut self) -> Result<Option<Document>, LogError> {
         let earlier = self.acls.take();
-        let cause = match self.opened.source.services().brokers.map(Cluster::acls) {
+        let cause = match self.opened.source.brokers().map(Cluster::acls) {
             Some(Ok(acls)) => {
                 self.topics.acl_warning = None;
                 return acls.map(|acls| self.write_acls(&acls, earlier)).transpose();

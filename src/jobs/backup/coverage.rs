@@ -20,7 +20,7 @@ impl DraftRun<'_> {
 
     fn check_coverage(&mut self, topics: &[String]) -> anyhow::Result<()> {
         let has_transactions = self.logs_of(topics).any(|log| log.has_transactions);
-        let cluster = self.opened.source.services().brokers.filter(|_| has_transactions);
+        let cluster = self.opened.source.brokers().filter(|_| has_transactions);
         if let Some(cluster) = cluster {
             self.drop_hidden_groups(cluster, topics)?;
         }

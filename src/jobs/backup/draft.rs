@@ -25,7 +25,7 @@ pub(crate) struct Request {
 }
 
 pub(super) struct DraftRun<'a> {
-    pub(super) opened: Opened<'a>,
+    pub(super) opened: &'a Opened,
     pub(super) store: &'a Store,
     pub(super) request: &'a Request,
     pub(super) observer: Observer<'a>,

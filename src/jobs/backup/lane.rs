@@ -366,9 +366,7 @@ impl Lane {
 
     /// Notes the record with which the log ends, if it is in these batches. Only a live cluster may send it in another batch later.
     pub(super) fn note_last_record(&mut self, batches: &Batches) {
-        if let Some(last) =
-            self.attempt.log.last_batch.as_mut().filter(|_| self.view.partition.makes_segments())
-        {
+        if let Some(last) = self.attempt.log.last_batch.as_mut().filter(|_| self.view.partition.is_live()) {
             last.record_crc = batches.checksum_at(Offset(last.offset)).or(last.record_crc);
         }
     }

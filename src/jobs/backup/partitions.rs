@@ -64,7 +64,7 @@ impl<'a> DraftRun<'a> {
     pub(super) fn lanes(&mut self, topics: &[String]) -> anyhow::Result<Vec<Lane>> {
         let tree = self.opened.list();
         let cluster = Vec::from_iter(self.opened.source.cluster_ids()).concat();
-        let metadata = self.opened.source.services().brokers.map(Cluster::last_metadata);
+        let metadata = self.opened.source.brokers().map(Cluster::last_metadata);
         let count: usize = topics.iter().map(|name| tree.numbered(name).count()).sum();
         let max_markers = (MARKERS / count.max(1)).clamp(MIN_MARKERS, MAX_MARKERS);
         let mut lanes = Vec::new();

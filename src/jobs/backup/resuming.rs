@@ -27,22 +27,17 @@ const CREW: Crew = Crew::of(8);
 
 impl Lane {
     /// Returns the reason why offsets that are found compacted now may have had a tombstone.
-    pub(super) fn risk(&self, opened: Opened<'_>) -> Option<String> {
+    pub(super) fn risk(&self, opened: &Opened) -> Option<String> {
         self.risk_since(opened, self.attempt.begun?)
     }
 
-    fn risk_since(&self, opened: Opened<'_>, (begun, origin): (Instant, u64)) -> Option<String> {
+    fn risk_since(&self, opened: &Opened, (begun, origin): (Instant, u64)) -> Option<String> {
         Interval::in_first_pass(opened, &self.view.partition, origin, begun.elapsed())?
             .risk(opened, self.cleaner)
     }
 
     /// Call this after the lane has begun with the segments of another process. Returns the reason of a doubt that it takes over.
-    pub(super) fn resume(
-        &mut self,
-        opened: Opened<'_>,
-        leftovers: &Leftovers,
-        origin: u64,
-    ) -> Option<String> {
+    pub(super) fn resume(&mut self, opened: &Opened, leftovers: &Leftovers, origin: u64) -> Option<String> {
         let noted = leftovers.begun(self.name(), self.attempt.segments.last()?);
         let noted = noted.and_then(|(time, origin)| {
             Some((Instant::now().checked_sub(Duration::from_millis(now().0.abs_diff(time.0)))?, origin))

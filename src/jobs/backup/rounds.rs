@@ -77,10 +77,8 @@ impl<'a> DraftRun<'a> {
         waves: &mut Waves<'_>,
         mut watch: Watching<'a>,
     ) -> anyhow::Result<Result<Cut, Doubt>> {
-        let may_grow = waves
-            .lanes
-            .iter()
-            .any(|lane| lane.view.partition.makes_segments() || lane.view.partition.is_in_use());
+        let may_grow =
+            waves.lanes.iter().any(|lane| lane.view.partition.is_live() || lane.view.partition.is_in_use());
         let mut ends_before_groups = ends_of(waves.lanes);
         let mut doubts = 0;
         let mut pauses = Pauses::new();

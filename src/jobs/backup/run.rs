@@ -55,7 +55,7 @@ pub(super) struct Previous {
 }
 
 pub(crate) fn take(
-    opened: Opened<'_>,
+    opened: &Opened,
     store: &Arc<Store>,
     request: &Request,
     observer: Observer<'_>,
@@ -155,7 +155,7 @@ fn with_remedy(runs: &Runs, error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-pub(super) fn cluster_id(opened: Opened<'_>, previous: Option<&Run>) -> anyhow::Result<Option<String>> {
+pub(super) fn cluster_id(opened: &Opened, previous: Option<&Run>) -> anyhow::Result<Option<String>> {
     let mut ids = opened.source.cluster_ids();
     ensure!(ids.len() <= 1, "SOURCE has the data of several clusters: {}", Vec::from_iter(ids).join(", "));
     let id = ids.pop_first();
@@ -170,7 +170,7 @@ pub(super) fn cluster_id(opened: Opened<'_>, previous: Option<&Run>) -> anyhow::
 
 impl<'a> DraftRun<'a> {
     pub(super) fn new(
-        opened: Opened<'a>,
+        opened: &'a Opened,
         runs: &'a Runs,
         request: &'a Request,
         observer: Observer<'a>,
@@ -363,7 +363,7 @@ impl<'a> DraftRun<'a> {
     /// Returns the document with the registry's schemas. A registry's own topic is saved like any other.
     fn save_schemas(&mut self) -> anyhow::Result<Option<Document>> {
         let earlier = self.schemas.clone();
-        let places = self.opened.options.schema_places(self.opened.source);
+        let places = self.opened.options.schema_places(&self.opened.source);
         if places.folder.is_some() {
             self.observer.warn("the folder of -o schemas is not saved");
         }

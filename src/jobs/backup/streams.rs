@@ -64,7 +64,7 @@ impl DraftRun<'_> {
         // Streams may have committed and purged since the run has read the groups.
         let deadline = Instant::now() + MARKER_TIME;
         let mut pauses = Pauses::new();
-        while !doubtful.is_empty() && self.opened.source.services().coordinators.is_some() {
+        while !doubtful.is_empty() && self.opened.source.brokers().is_some() {
             let later = handover::read(self.opened, &self.topics.groups());
             doubtful.retain(|deleted| !self.accept_purge(deleted, &later.by_topic));
             let has_owner =

@@ -50,7 +50,7 @@ impl DraftRun<'_> {
             if unknown.contains(&name) { self.faults.push(text) } else { self.observer.warn(text) }
         }
         let is_new = |text: &String| !self.faults.iter().any(|fault| fault.contains(text));
-        selection.abandoned_in(self.opened.source).filter(is_new).for_each(|text| self.observer.warn(text));
+        selection.abandoned_in(&self.opened.source).filter(is_new).for_each(|text| self.observer.warn(text));
         let is_empty = !present.iter().any(|topic| selection.has(topic));
         if is_empty && self.faults.is_empty() && self.request.forget.is_empty() {
             self.faults.push("the source has no topic to save, or none that the user may see".to_owned());

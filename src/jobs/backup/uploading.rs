@@ -37,7 +37,7 @@ pub(crate) struct Uploaded {
 }
 
 pub(crate) fn upload(
-    opened: Opened<'_>,
+    opened: &Opened,
     store: &Arc<Store>,
     request: &Request,
     shard: Shard,
@@ -49,7 +49,7 @@ pub(crate) fn upload(
 }
 
 fn upload_for(
-    opened: Opened<'_>,
+    opened: &Opened,
     runs: &Runs,
     request: &Request,
     shard: Shard,

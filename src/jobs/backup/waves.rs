@@ -35,7 +35,7 @@ const MAX_PASSES: usize = 10;
 
 /// The partitions of a run while they are read.
 pub(super) struct Waves<'a> {
-    opened: Opened<'a>,
+    opened: &'a Opened,
     store: &'a Store,
     observer: Observer<'a>,
     publisher: &'a Publisher<'a>,

@@ -26,7 +26,7 @@ use crate::jobs::selection::some_of;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Partition, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::source::Opened;
 use crate::reader::bounds::Bound;
 use crate::reader::piece::{Piece, Progress, Turn};
@@ -88,7 +88,7 @@ impl Bookmark {
     /// Fails if the file is in use, or belongs to another source or selection.
     pub(crate) fn open(
         path: &Path,
-        opened: Opened<'_>,
+        opened: &Opened,
         purpose: Purpose,
         settle_output: fn() -> io::Result<()>,
     ) -> anyhow::Result<Self> {
@@ -142,7 +142,7 @@ impl Bookmark {
     /// Like [`plan::plan`], from the marks on. Call [`Self::begin`] before reading.
     pub(crate) fn plan(
         &mut self,
-        opened: Opened<'_>,
+        opened: &Opened,
         mut wanted: Vec<Wanted>,
     ) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
         let names = Vec::from_iter(wanted.iter().map(|one| name_of(&one.view.partition)));
@@ -168,7 +168,7 @@ impl Bookmark {
     }
 
     /// Sets the marks to the starts of the plans.
-    pub(crate) fn begin(&mut self, opened: Opened<'_>, plans: &[Result<Plan, Gap>]) -> anyhow::Result<()> {
+    pub(crate) fn begin(&mut self, opened: &Opened, plans: &[Result<Plan, Gap>]) -> anyhow::Result<()> {
         let mut marks = Vec::new();
         for Plan { snapshot, offsets, .. } in plans.iter().flatten() {
             let known = self.content.partitions.get(&name_of(&snapshot.partition));

@@ -33,7 +33,7 @@ pub(super) fn at_marks<T: Send>(
 }
 
 pub(super) fn find_break(
-    opened: Opened<'_>,
+    opened: &Opened,
     snapshot: &Snapshot,
     mark: &Mark,
 ) -> Result<Option<Break>, LogError> {
@@ -68,7 +68,7 @@ fn is_truncated(snapshot: &Snapshot, mark: &Mark) -> Result<bool, LogError> {
     match mark.last_batch {
         _ if mark.next > snapshot.partition.log_end()? => Ok(true),
         // Some services make new batches for each fetch.
-        Some(last) if snapshot.partition.makes_segments() => {
+        Some(last) if snapshot.partition.is_live() => {
             is_replaced(snapshot, LastBatch { crc: None, ..last }, Evidence::Epoch)
         }
         Some(last) => is_replaced(snapshot, last, Evidence::EpochOrBytes),
@@ -78,8 +78,7 @@ fn is_truncated(snapshot: &Snapshot, mark: &Mark) -> Result<bool, LogError> {
 
 /// Returns the offset at which a broker has cut the mark's epoch (KIP-320). Files may be cut and written again within one epoch.
 fn common_end(snapshot: &Snapshot, mark: &Mark) -> Result<Option<Offset>, LogError> {
-    let epoch =
-        mark.last_batch.and_then(|last| last.leader_epoch).filter(|_| snapshot.partition.makes_segments());
+    let epoch = mark.last_batch.and_then(|last| last.leader_epoch).filter(|_| snapshot.partition.is_live());
     let end = epoch.map(|epoch| snapshot.end_of_epoch(LeaderEpoch(epoch))).transpose()?.flatten();
     let Some(end) = end.filter(|end| *end < mark.next && mark.topic_id.is_some()) else { return Ok(None) };
     // If the whole epoch is gone, the logs may have diverged in an earlier one.

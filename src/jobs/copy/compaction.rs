@@ -37,9 +37,7 @@ impl Transfer<'_> {
         };
         let unbegun =
             Vec::from_iter(pieces.iter().map(|piece| &*piece.snapshot.partition).filter(is_unbegun));
-        for (partition, origin) in
-            unbegun.iter().zip(tombstones::origins(self.source.opened.lend(), &unbegun))
-        {
+        for (partition, origin) in unbegun.iter().zip(tombstones::origins(&self.source.opened, &unbegun)) {
             state.partitions.entry(partition.name.partition).or_default().origin = Some(origin);
         }
     }
@@ -56,11 +54,11 @@ impl Transfer<'_> {
             // The batches of the first step were all there at the same time.
             _ if !step.is_compacted || place.next == place.first => None,
             Some(origin) => {
-                Interval::in_first_pass(opened.lend(), partition, origin, time_since(state.caught_up_ms))
+                Interval::in_first_pass(&opened, partition, origin, time_since(state.caught_up_ms))
             }
-            None => Some(Interval::since_end(opened.lend(), partition, state.caught_up_ms.map(Timestamp))),
+            None => Some(Interval::since_end(&opened, partition, state.caught_up_ms.map(Timestamp))),
         };
-        let risk = interval.and_then(|interval| interval.risk(opened.lend(), self.source.cleaner()));
+        let risk = interval.and_then(|interval| interval.risk(&opened, self.source.cleaner()));
         let risk = state.run.recount.add_turn(&step.view, step.tally.clone(), Offset(place.first), risk);
         state.open_doubt = state.run.recount.open_reason();
         self.warn_of_tombstones(risk, state);
@@ -69,7 +67,7 @@ impl Transfer<'_> {
     /// Reads the partitions that are in doubt again.
     pub(super) fn settle_doubts(&self, state: &mut State) {
         if state.open_doubt.take().is_some() {
-            let remaining = state.run.recount.settle(self.source.opened.lend(), self.observer).pop();
+            let remaining = state.run.recount.settle(&self.source.opened, self.observer).pop();
             self.warn_of_tombstones(remaining.map(|(_, reason)| reason), state);
         }
     }

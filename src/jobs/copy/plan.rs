@@ -132,7 +132,7 @@ impl Transfer<'_> {
     /// Whether retention has left any record in the partitions that the copy writes to.
     fn has_records(&self, state: &State) -> anyhow::Result<bool> {
         let opened = self.destination.open_for_reading()?;
-        for view in opened.lend().views_of(self.topic)? {
+        for view in opened.views_of(self.topic)? {
             let end = state.partitions.get(&view.partition.name.partition).map_or(0, |place| place.end);
             if end > 0 && view.partition.log_start()?.0 < end {
                 return Ok(true);

@@ -21,7 +21,7 @@ use crate::client::ErrorKind;
 use crate::format::record::{Header, Record};
 use crate::jobs::alignment::hash_of;
 use crate::log::partition::look_at_all;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::reader::stretch;
 use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId, Timestamp};
@@ -103,7 +103,7 @@ impl Transfer<'_> {
         }
         let source = self.source;
         let opened = self.destination.open_for_reading()?;
-        let (copies, originals) = (opened.lend().views_of(topic)?, source.snapshots(&source.views()?)?);
+        let (copies, originals) = (opened.views_of(topic)?, source.snapshots(&source.views()?)?);
         look_at_all(copies.iter().map(|view| &*view.partition), Detail::Offsets);
         let mut pairs = Vec::new();
         for (id, place, end) in behind {

@@ -56,7 +56,7 @@ impl Transfer<'_> {
             return Ok(());
         }
         let mut description =
-            describe(self.source.opened.lend(), &[&self.source.topic]).all.pop().unwrap_or_default();
+            describe(&self.source.opened, &[&self.source.topic]).all.pop().unwrap_or_default();
         description.partitions = self.destination.partitions(self.topic)?.last().map_or(0, |last| last + 1);
         if let Some(configs) = &mut description.configs {
             // The sizes of segments and indexes in the options are meant for this directory.

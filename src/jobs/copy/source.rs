@@ -12,7 +12,7 @@ use crate::log::cleaner::Cleaner;
 use crate::log::gap::Gap;
 use crate::log::partition::look_at_all;
 use crate::opened::hints;
-use crate::opened::source::OpenedSource;
+use crate::opened::source::Opened;
 use crate::opened::topic_gaps;
 use crate::query::condition::Condition;
 use crate::reader::bounds::{Bound, TopicBounds};
@@ -25,7 +25,7 @@ use crate::write::append::{now, topics};
 
 /// The records to copy.
 pub(crate) struct Source {
-    pub(crate) opened: Arc<OpenedSource>,
+    pub(crate) opened: Arc<Opened>,
     pub(crate) topic: String,
     /// The only partition to copy.
     pub(crate) partition: Option<PartitionId>,
@@ -44,7 +44,7 @@ pub(crate) struct Source {
 
 impl Source {
     /// All committed records of a topic, unless the user has chosen another isolation.
-    pub(crate) fn new(opened: Arc<OpenedSource>, topic: &str, isolation: Option<Isolation>) -> Self {
+    pub(crate) fn new(opened: Arc<Opened>, topic: &str, isolation: Option<Isolation>) -> Self {
         Self {
             opened,
             topic: topic.to_owned(),
@@ -64,11 +64,7 @@ impl Source {
     pub(crate) fn check_usable(&self) -> anyhow::Result<()> {
         let views = self.views()?;
         if views.is_empty() {
-            bail!(hints::absence(
-                self.opened.lend(),
-                &self.name(),
-                "the source has no such topic or partition"
-            ));
+            bail!(hints::absence(&self.opened, &self.name(), "the source has no such topic or partition"));
         }
         self.check(&self.gaps())?;
         let tree = self.opened.source.tree();
@@ -100,7 +96,7 @@ impl Source {
 
     /// Returns the partitions to copy, in order.
     pub(crate) fn views(&self) -> anyhow::Result<Vec<Arc<PartitionView>>> {
-        let mut views = self.opened.lend().views_of(&self.topic)?;
+        let mut views = self.opened.views_of(&self.topic)?;
         views.retain(|view| self.partition.is_none_or(|only| only == view.partition.name.partition));
         Ok(views)
     }
@@ -113,12 +109,12 @@ impl Source {
 
     /// Returns the number of the topic's partitions. A directory may hold only some of them.
     pub(crate) fn partition_count(&self) -> PartitionId {
-        topic_gaps::partition_count(self.opened.lend(), &self.opened.source.tree(), &self.topic)
+        topic_gaps::partition_count(&self.opened, &self.opened.source.tree(), &self.topic)
     }
 
     /// Returns the text that tells the topic from an earlier one of its name; `None` before Kafka 2.8.
     pub(crate) fn topic_id(&self) -> anyhow::Result<Option<String>> {
-        let id = match self.opened.source.services().appends {
+        let id = match self.opened.source.brokers() {
             Some(cluster) => cluster.metadata()?.topic(&self.topic).and_then(|topic| topic.id),
             None => {
                 self.views()?.iter().find_map(|view| topics::topic_id(view.partition.origin.directory()?))
@@ -142,11 +138,11 @@ impl Source {
     pub(super) fn cleaner(&self) -> Cleaner {
         *self
             .cleaner
-            .get_or_init(|| describe(self.opened.lend(), &[&self.topic]).cleaners.pop().unwrap_or_default())
+            .get_or_init(|| describe(&self.opened, &[&self.topic]).cleaners.pop().unwrap_or_default())
     }
 
     pub(crate) fn is_live(&self) -> bool {
-        self.opened.source.services().appends.is_some()
+        self.opened.source.brokers().is_some()
     }
 
     /// Plans each partition from its own start on.
@@ -155,7 +151,7 @@ impl Source {
         starts: impl Iterator<Item = (Arc<PartitionView>, Option<Bound>)>,
     ) -> anyhow::Result<Vec<Plan>> {
         let wanted: Vec<_> = starts.map(|(view, from)| self.wanted(view, from)).collect();
-        plan::plan(self.opened.lend(), &wanted).into_iter().map(|plan| self.checked(plan)).collect()
+        plan::plan(&self.opened, &wanted).into_iter().map(|plan| self.checked(plan)).collect()
     }
 
     /// Fails if a partition can't be read, or has a gap that a copy must not pass.
@@ -166,7 +162,7 @@ impl Source {
 
     /// Returns the gaps that lie in none of the partitions.
     pub(crate) fn gaps(&self) -> Vec<Gap> {
-        let (opened, tree) = (self.opened.lend(), self.opened.source.tree());
+        let (opened, tree) = (&self.opened, self.opened.source.tree());
         let mut found = tree.archive_gaps().to_vec();
         if let Some(partition) = self.partition {
             found.extend(topic_gaps::beside_partition(opened, &tree, &self.topic, &partition.to_string()));
@@ -180,7 +176,7 @@ impl Source {
 
     /// Returns the exit code that a gap gives the copy.
     pub(crate) fn status_of(&self, gap: &Gap) -> u8 {
-        status::of_gap(Reading::Copy(self.opened.lend().of_topic(&self.topic).scope()), gap)
+        status::of_gap(Reading::Copy(self.opened.of_topic(&self.topic).scope()), gap)
     }
 
     /// Fails if the condition has judged a record without its schema. A later run may have the schema, and would choose other records.

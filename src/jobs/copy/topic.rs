@@ -137,7 +137,7 @@ pub(in crate::jobs) fn is_source(
     if topic != source.topic {
         return Ok(false);
     }
-    if let (Some(from), Some(to)) = (source.opened.source.services().appends, &destination.cluster) {
+    if let (Some(from), Some(to)) = (source.opened.source.brokers(), &destination.cluster) {
         let (from, to) = (from.metadata()?, to.cluster.metadata()?);
         let same_id = from.topic(topic).zip(to.topic(topic)).is_some_and(|(from, to)| from.id == to.id);
         return Ok(same_id && from.cluster_id == to.cluster_id);

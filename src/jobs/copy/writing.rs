@@ -62,11 +62,11 @@ pub(super) enum Stage {
 
 impl Transfer<'_> {
     fn meanings(&self) -> Option<Meanings> {
-        let source = Some(self.source.opened.lend().schemas_of(&self.source.topic))
-            .filter(|schemas| schemas.has_places())?;
+        let source =
+            Some(self.source.opened.schemas_of(&self.source.topic)).filter(|schemas| schemas.has_places())?;
         let (destination, topic) =
             (LazySource::new(self.destination.spec, self.destination.config), self.topic.to_owned());
-        Some(Meanings::new(source, move || Ok(destination.get()?.lend().schemas_of(&topic))))
+        Some(Meanings::new(source, move || Ok(destination.get()?.schemas_of(&topic))))
     }
 
     /// Opens the topic without the producer of the state.

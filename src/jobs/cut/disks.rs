@@ -37,7 +37,7 @@ const UNSAFE_MS: i64 = 3 * 60 * 1000;
 pub(super) const ASSUMPTION: &str = "the brokers' clocks ran steadily within 30 s of each other, and no replica lagged by more than 2 minutes";
 
 /// Whether a source is made of data directories that no broker uses.
-pub(super) fn are_dead(opened: Opened<'_>) -> bool {
+pub(super) fn are_dead(opened: &Opened) -> bool {
     let tree = opened.source.tree();
     opened.source.has_local_files()
         && opened.source.backup().is_none()
@@ -45,7 +45,7 @@ pub(super) fn are_dead(opened: Opened<'_>) -> bool {
 }
 
 /// Makes committed readers of these topics obey their cut. Returns the changes of the groups' offsets, by topic.
-pub(crate) fn apply(opened: Opened<'_>, topics: &[&str]) -> anyhow::Result<BTreeMap<String, CommitChanges>> {
+pub(crate) fn apply(opened: &Opened, topics: &[&str]) -> anyhow::Result<BTreeMap<String, CommitChanges>> {
     ensure!(are_dead(opened), "--cut needs the disks of stopped brokers. A backup has its own cut");
     ensure!(
         !topics.iter().any(|topic| INTERNAL_TOPICS.contains(topic)),
@@ -62,11 +62,7 @@ pub(crate) fn apply(opened: Opened<'_>, topics: &[&str]) -> anyhow::Result<BTree
 }
 
 /// Returns the verdict on the topics and their groups without a cut.
-pub(super) fn verdict(
-    opened: Opened<'_>,
-    topics: &[&str],
-    has_transactions: &dyn Fn(&str) -> bool,
-) -> Verdict {
+pub(super) fn verdict(opened: &Opened, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Verdict {
     match find(opened, topics, has_transactions) {
         Ok(cut) if cut.hidden.is_empty() && cut.commits.is_empty() => Verdict::consistent(Some(ASSUMPTION)),
         Ok(_) => Verdict::unknown(
@@ -76,7 +72,7 @@ pub(super) fn verdict(
     }
 }
 
-fn find(opened: Opened<'_>, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Result<Cut, Doubt> {
+fn find(opened: &Opened, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Result<Cut, Doubt> {
     let disks = Disks::open(opened, topics)?;
     let groups = commits::read(opened);
     if let Some(fault) = groups.faults.first() {
@@ -123,7 +119,7 @@ fn lacks_input(plan: &Plan, groups: &Groups<'_>, cut: &Cut) -> bool {
 }
 
 struct Disks<'a> {
-    opened: Opened<'a>,
+    opened: &'a Opened,
     horizon: Timestamp,
     settled: Positions,
     journals: Vec<Plan>,
@@ -132,7 +128,7 @@ struct Disks<'a> {
 }
 
 impl<'a> Disks<'a> {
-    fn open(opened: Opened<'a>, topics: &[&str]) -> Result<Self, Doubt> {
+    fn open(opened: &'a Opened, topics: &[&str]) -> Result<Self, Doubt> {
         let journals = reading::plans(opened, &[TRANSACTIONS_TOPIC])?;
         if journals.is_empty() {
             return Err(Doubt::Unreadable(format!("the source has no {TRANSACTIONS_TOPIC}")));
@@ -233,7 +229,7 @@ fn offset_at(plan: &Plan, time: Timestamp) -> Result<Offset, LogError> {
 }
 
 /// Returns a time at which the data directories of all these logs were still written to.
-fn first_end<'a>(opened: Opened<'_>, plans: impl Iterator<Item = &'a Plan>) -> Timestamp {
+fn first_end<'a>(opened: &Opened, plans: impl Iterator<Item = &'a Plan>) -> Timestamp {
     let mut ends: BTreeMap<_, _> = plans
         .map(|plan| (plan.snapshot.partition.origin.path().parent().map(ToOwned::to_owned), Timestamp(0)))
         .collect();

@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The positions of the internal topics around one reading of groups and ends.
 pub(in crate::jobs) struct Watch<'a> {
-    opened: Opened<'a>,
+    opened: &'a Opened,
     cluster: Cluster,
     stable_commits: Positions,
     begun: Positions,
@@ -41,9 +41,8 @@ pub(in crate::jobs) struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    pub(in crate::jobs) fn before_groups(opened: Opened<'a>) -> Result<Self, Doubt> {
-        let cluster =
-            opened.source.services().coordinators.filter(|cluster| cluster.settings().replica.is_none());
+    pub(in crate::jobs) fn before_groups(opened: &'a Opened) -> Result<Self, Doubt> {
+        let cluster = opened.source.brokers().filter(|cluster| cluster.settings().replica.is_none());
         let cluster =
             cluster.ok_or_else(|| Doubt::Unreadable("the source is not a whole live cluster".to_owned()))?;
         if opened.source.tree().numbered(TRANSACTIONS_TOPIC).next().is_none() {
@@ -125,7 +124,7 @@ impl<'a> Watch<'a> {
     }
 }
 
-fn positions(opened: Opened<'_>, cluster: &Cluster, topic: &str, at: At) -> Result<Positions, Doubt> {
+fn positions(opened: &Opened, cluster: &Cluster, topic: &str, at: At) -> Result<Positions, Doubt> {
     let names: Vec<_> =
         opened.source.tree().numbered(topic).map(|one| internal(topic, one.name.partition)).collect();
     let answers = names.iter().zip(cluster.offsets(&names, at)).map(|(name, answer)| {

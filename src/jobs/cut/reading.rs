@@ -61,7 +61,7 @@ enum Content {
 }
 
 /// Returns the current offsets of all partitions of these topics. A topic that the source lacks has none.
-pub(super) fn plans(opened: Opened<'_>, topics: &[&str]) -> Result<Vec<Plan>, Doubt> {
+pub(super) fn plans(opened: &Opened, topics: &[&str]) -> Result<Vec<Plan>, Doubt> {
     let mut wanted = Vec::new();
     for topic in topics {
         let views = opened.views_of(topic).map_err(|error| Doubt::Unreadable(format!("{topic}: {error}")))?;
@@ -74,7 +74,7 @@ pub(super) fn plans(opened: Opened<'_>, topics: &[&str]) -> Result<Vec<Plan>, Do
 
 /// Reads with ever wider margins until there is a cut. `is_worth_more` judges the doubt that a margin has left.
 pub(super) fn until_cut<'a>(
-    opened: Opened<'_>,
+    opened: &Opened,
     journals: &[Plan],
     groups: &Groups<'_>,
     read: impl Fn(i64, &Lookback) -> Result<Evidence<'a>, Doubt>,
@@ -107,11 +107,7 @@ pub(super) fn until_cut<'a>(
 }
 
 /// Returns a finished search, or `None` if it would take too many records.
-fn look_back(
-    opened: Opened<'_>,
-    journals: &[Plan],
-    evidence: &Evidence<'_>,
-) -> Result<Option<Lookback>, Doubt> {
+fn look_back(opened: &Opened, journals: &[Plan], evidence: &Evidence<'_>) -> Result<Option<Lookback>, Doubt> {
     let mut lookback = Lookback::new(evidence);
     while let Some(step) = lookback.next_step() {
         rounds::read(opened, &Decoding, windows(journals, &step), &mut lookback)?;
@@ -176,7 +172,7 @@ impl<'a> Reading<'a> {
         start
     }
 
-    pub(super) fn run(mut self, opened: Opened<'_>) -> Result<Evidence<'a>, Doubt> {
+    pub(super) fn run(mut self, opened: &Opened) -> Result<Evidence<'a>, Doubt> {
         rounds::read(opened, &Decoding, std::mem::take(&mut self.pieces), &mut self)?;
         Ok(self.evidence)
     }

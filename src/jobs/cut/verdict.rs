@@ -17,7 +17,7 @@ pub(in crate::jobs) struct Findings<'a> {
 }
 
 impl Findings<'_> {
-    pub(in crate::jobs) fn verdict(&self, opened: Opened<'_>) -> Verdict {
+    pub(in crate::jobs) fn verdict(&self, opened: &Opened) -> Verdict {
         let topics = Vec::from_iter(self.has_transactions.keys().copied());
         let has_any = self.has_transactions.values().any(|has| *has);
         // One disk may have the offsets of a transaction, while another lacks all its records.

@@ -18,7 +18,7 @@ impl Restore<'_> {
         if !self.request.restores_groups {
             return vec![Commits::new(); topics.len()];
         }
-        let mut saved = handover::read(self.source.lend(), &BTreeSet::new());
+        let mut saved = handover::read(&self.source, &BTreeSet::new());
         saved.warnings.iter().for_each(|warning| self.observer.warn(warning));
         remarks.faults.append(&mut saved.faults);
         let all = Vec::from_iter(
@@ -29,7 +29,7 @@ impl Restore<'_> {
         if groups.is_empty() {
             return all;
         }
-        let present = commits::read(self.present.lend());
+        let present = commits::read(&self.present);
         self.warn_of_doubled_lag(topics, &all, &present);
         let obstacles = self.group_obstacles(&groups, &present);
         let running: Vec<_> =

@@ -96,7 +96,7 @@ impl Restore<'_> {
         const UNKNOWN: &str = "the source has none, or doesn't report them";
         let source = &self.source.source;
         let Some(run) = source.backup() else {
-            let acls = source.services().brokers.ok_or(UNKNOWN)?.acls();
+            let acls = source.brokers().ok_or(UNKNOWN)?.acls();
             return Ok(acls
                 .map_err(|error| format!("those of the source can't be read: {error}"))?
                 .ok_or(UNKNOWN)?);

@@ -15,7 +15,7 @@ use crate::jobs::cleanup::Cleanup;
 use crate::jobs::copy::offset_map::{OffsetMap, Span};
 use crate::jobs::copy::state::{OpenRequests, Place};
 use crate::log::partition::look_at_all;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::opened::options::topic_configs::CLEANUP_POLICY;
 use crate::reader::piece::NO_END;
 use crate::reader::plan::count;
@@ -110,7 +110,6 @@ impl Restore<'_> {
                 progress.found = Some(OffsetMap::temporary().context("creating a map of offsets")?);
                 copies = self
                     .present
-                    .lend()
                     .views_of(&topic.name)?
                     .into_iter()
                     .map(|view| (view.partition.name.partition, view))
@@ -236,7 +235,7 @@ impl Restore<'_> {
             anyhow::Ok(Side::new(snapshot, Offset(0)..end, &hash)?)
         };
         let mut alignment =
-            Alignment::new([side(topic.source.views()?)?, side(self.present.lend().views_of(&topic.name)?)?]);
+            Alignment::new([side(topic.source.views()?)?, side(self.present.views_of(&topic.name)?)?]);
         Ok(!matches!(alignment.advance(|_, _| ())?, Found::Nothing))
     }
 }

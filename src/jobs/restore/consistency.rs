@@ -21,7 +21,7 @@ impl Restore<'_> {
             return Ok(commits);
         }
         let names = Vec::from_iter(topics.iter().map(|topic| topic.source.topic.as_str()));
-        let mut changes = disks::apply(self.source.lend(), &names)?;
+        let mut changes = disks::apply(&self.source, &names)?;
         for (name, own) in names.into_iter().zip(&mut commits).filter(|_| self.request.restores_groups) {
             change_commits(own, changes.remove(name).unwrap_or_default());
         }
@@ -59,7 +59,7 @@ impl Restore<'_> {
                 has_faults: !remarks.faults.is_empty() || !remarks.unread.is_empty(),
                 is_cut: self.request.cuts_disks,
             };
-            findings.verdict(self.source.lend())
+            findings.verdict(&self.source)
         }
     }
 }

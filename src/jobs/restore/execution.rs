@@ -217,9 +217,8 @@ impl Restore<'_> {
                 wanted.push(Wanted { to, ..source.wanted(view, None) });
             }
         }
-        let now = plan::plan_anew(self.source.lend(), &wanted)
-            .into_iter()
-            .map(|planned| Some(planned.ok()?.offsets.end));
+        let now =
+            plan::plan_anew(&self.source, &wanted).into_iter().map(|planned| Some(planned.ok()?.offsets.end));
         let mut grown: Vec<_> = ends
             .into_iter()
             .zip(now)

@@ -33,12 +33,12 @@ impl Restore<'_> {
             let moved = tree
                 .partition(&name.topic, &name.partition.to_string())
                 .with_context(|| format!("{name} can't be read"))?;
-            let views = self.present.lend().views_of_all([&**moved].into_iter())?;
+            let views = self.present.views_of_all([&**moved].into_iter())?;
             pairs.extend(views.into_iter().map(|view| [lane.plan.snapshot.view().clone(), view]));
         }
         let mut results = BTreeMap::<_, Vec<_>>::new();
         for (lane, compared) in
-            lanes.iter().zip(compare([self.source.lend(), self.present.lend()], &pairs, self.observer)?)
+            lanes.iter().zip(compare([&self.source, &self.present], &pairs, self.observer)?)
         {
             remarks.unread.extend(compared.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
             results.entry(lane.topic).or_default().push((lane.partition(), compared));

@@ -111,7 +111,7 @@ impl Restore<'_> {
         faults: &mut BTreeSet<String>,
     ) -> anyhow::Result<usize> {
         let present = if self.request.resume && !groups.is_empty() {
-            commits::read(self.present.lend())
+            commits::read(&self.present)
         } else {
             GroupOffsets::default()
         };

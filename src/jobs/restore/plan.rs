@@ -23,7 +23,7 @@ use crate::jobs::renames::Renames;
 use crate::jobs::selection::Selection;
 use crate::jobs::shard::Shard;
 use crate::log::notes::Description;
-use crate::opened::source::OpenedSource;
+use crate::opened::source::Opened;
 use crate::reader::plan::count;
 use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
@@ -72,13 +72,13 @@ pub(crate) enum Stage {
 
 /// The two sides of a restore.
 pub(crate) struct Restore<'a> {
-    pub(super) source: Arc<OpenedSource>,
+    pub(super) source: Arc<Opened>,
     pub(super) destination: &'a Destination<'a>,
     pub(super) remote: &'a RemoteCluster,
     /// Changes nothing.
     pub(super) validator: Admin<'a>,
     /// The destination as a source, for its groups and its schemas.
-    pub(super) present: Arc<OpenedSource>,
+    pub(super) present: Arc<Opened>,
     pub(super) source_places: Arc<Places>,
     pub(super) present_places: Arc<Places>,
     pub(super) request: &'a Request,

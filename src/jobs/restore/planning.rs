@@ -23,13 +23,13 @@ use crate::jobs::observer::{Observer, counted};
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
 use crate::log::LogError;
 use crate::opened::hints;
-use crate::opened::source::OpenedSource;
+use crate::opened::source::Opened;
 use crate::reader::bounds::TopicBounds;
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 impl<'a> Restore<'a> {
     pub(crate) fn new(
-        source: Arc<OpenedSource>,
+        source: Arc<Opened>,
         destination: &'a Destination<'a>,
         request: &'a Request,
         observer: Observer<'a>,
@@ -198,7 +198,7 @@ impl<'a> Restore<'a> {
         remarks.faults.extend(
             tree.listing_gaps(&|topic| self.request.selection.has(topic)).iter().map(ToString::to_string),
         );
-        let descriptions = describe(self.source.lend(), &names);
+        let descriptions = describe(&self.source, &names);
         descriptions.failure.map_or(Ok(()), Err).context("the source's configurations")?;
         let sources = names.iter().map(|old| self.topic_source(old)).collect::<Result<Vec<_>, _>>()?;
         let new_names = Vec::from_iter(names.iter().map(|old| self.new_name(old)));
@@ -228,7 +228,7 @@ impl<'a> Restore<'a> {
     fn choose_topics<'b>(&self, mut names: Vec<&'b str>) -> anyhow::Result<Vec<&'b str>> {
         let Request { selection, renames, .. } = self.request;
         if let Some(name) = selection.unmatched(&names).first() {
-            bail!(hints::absence(self.source.lend(), name, "the source has no such topic"));
+            bail!(hints::absence(&self.source, name, "the source has no such topic"));
         }
         selection.abandoned_in(&self.source.source).for_each(|text| self.observer.warn(text));
         names.retain(|name| selection.has(name));

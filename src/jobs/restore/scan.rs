@@ -91,7 +91,7 @@ impl Restore<'_> {
         let mut results = Results { all: vec![Default::default(); parts.len()], observer: self.observer };
         let lanes =
             parts.iter().map(|(lane, _)| (rules[lane.topic], lane.plan.snapshot.transactions().cloned()));
-        rounds::read(self.source.lend(), &Scanning(lanes.collect()), pieces, &mut results)?;
+        rounds::read(&self.source, &Scanning(lanes.collect()), pieces, &mut results)?;
         Ok(results.all)
     }
 

@@ -90,7 +90,7 @@ impl Restore<'_> {
         let mut lanes = Vec::new();
         let mut for_ids = Vec::new();
         let mut behind_cut = Vec::new();
-        for (lane, planned) in plan::plan(self.source.lend(), &wanted).into_iter().enumerate() {
+        for (lane, planned) in plan::plan(&self.source, &wanted).into_iter().enumerate() {
             let topic = &mut topics[owners[lane]];
             let mut planned = topic.source.checked(planned)?;
             // A time such as `--from last-7d` moves on between the attempts, and must not skip records behind the restored ones.
@@ -175,7 +175,7 @@ impl Restore<'_> {
     ) -> anyhow::Result<Vec<Answer>> {
         self.observer.begin("planning", pieces.iter().map(|piece| count(&piece.offsets())).sum());
         let mut answers = Answers { all: vec![Answer::default(); partitions], observer: self.observer };
-        rounds::read(self.source.lend(), &Survey { ids, question }, pieces, &mut answers)?;
+        rounds::read(&self.source, &Survey { ids, question }, pieces, &mut answers)?;
         Ok(answers.all)
     }
 }

@@ -27,7 +27,7 @@ const USUAL_OFFSET_BYTES: f64 = 1024.0;
 
 /// `wholes` has a split for each plan.
 pub(super) fn divide(
-    opened: Opened<'_>,
+    opened: &Opened,
     plans: &[Plan],
     wholes: Vec<Split>,
     size: u64,
@@ -61,7 +61,7 @@ pub(super) fn divide(
 }
 
 /// A user with READ alone can't see the configuration. Then the oldest records show whether the cleaner has worked.
-fn find_compacted<'a>(opened: Opened<'_>, topics: &[&'a [Plan]]) -> Result<BTreeSet<&'a str>, ViewError> {
+fn find_compacted<'a>(opened: &Opened, topics: &[&'a [Plan]]) -> Result<BTreeSet<&'a str>, ViewError> {
     let mut compacted = BTreeSet::new();
     let mut unknown = Vec::new();
     let plans = Vec::from_iter(topics.iter().filter_map(|plans| longest(plans)));

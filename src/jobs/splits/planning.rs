@@ -33,7 +33,7 @@ pub(crate) struct Request<'a> {
 
 /// Gives each split to `sink`, in the order of the partitions and offsets. Returns whether there was no fault.
 pub(crate) fn plan(
-    opened: Opened<'_>,
+    opened: &Opened,
     request: &Request<'_>,
     sink: &mut (dyn FnMut(&Split) -> io::Result<()> + Send),
 ) -> anyhow::Result<bool> {
@@ -78,7 +78,7 @@ pub(crate) fn plan(
         whole
     };
     let wholes = Vec::from_iter(plans.iter().map(whole_of));
-    if opened.source.on_demand().is_some() {
+    if opened.source.live().is_some() {
         of_cluster::divide(opened, &plans, wholes, request.size, sink)?;
     } else {
         divide_files(opened, plans, wholes, request.size, &mut faults, sink)?;
@@ -86,9 +86,9 @@ pub(crate) fn plan(
     Ok(faults.finish())
 }
 
-fn wanted(opened: Opened<'_>, bounds: &Bounds, view: Arc<PartitionView>) -> anyhow::Result<Wanted> {
+fn wanted(opened: &Opened, bounds: &Bounds, view: Arc<PartitionView>) -> anyhow::Result<Wanted> {
     let name = &view.partition.name;
-    let [from, to] = bounds.in_topic(opened.options, &name.topic)?.of(name);
+    let [from, to] = bounds.in_topic(&opened.options, &name.topic)?.of(name);
     let isolation = opened.of_topic(&name.topic).options.isolation;
     Ok(Wanted { from, to, ..Wanted::all(view, isolation) })
 }
@@ -107,7 +107,7 @@ fn trust_indexes(Wanted { view, isolation, .. }: &Wanted) -> Result<bool, LogErr
 
 /// `wholes` has a split for each plan. The partitions are divided side by side, since each may wait for producer snapshots.
 fn divide_files(
-    opened: Opened<'_>,
+    opened: &Opened,
     plans: Vec<Plan>,
     wholes: Vec<Split>,
     size: u64,
@@ -134,7 +134,7 @@ fn gaps_outside_of_splits(plan: &Plan) -> Result<Vec<Gap>, LogError> {
     let snapshot = plan.snapshot.listed_anew();
     let partition = &snapshot.partition;
     let mut gaps = snapshot.gaps_after(&(plan.offsets.start..plan.limit))?;
-    if !partition.makes_segments() {
+    if !partition.is_live() {
         let is_wanted = |base, end| base < plan.offsets.end && end > plan.offsets.start;
         for segment in snapshot.segments()?.iter() {
             if is_wanted(segment.base, segment.next_segment_offset()) && partition.is_hole_listed(segment) {

@@ -13,7 +13,7 @@ use crate::decode::LatestIds;
 use crate::jobs::continuity::{source_identity, topic_id};
 use crate::jobs::observer::path_of;
 use crate::log::transactions::{Aborted, TransactionOutcomes};
-use crate::opened::source::{Opened, OpenedSource};
+use crate::opened::source::Opened;
 use crate::reader::opening;
 use crate::reader::plan::Plan;
 use crate::units::{LeaderEpoch, Offset, PartitionId, ProducerId, TopicPartition};
@@ -74,7 +74,7 @@ impl Split {
     }
 
     /// Returns a split with all planned offsets, and without their place.
-    pub(super) fn of(opened: Opened<'_>, source: String, plan: &Plan) -> Self {
+    pub(super) fn of(opened: &Opened, source: String, plan: &Plan) -> Self {
         let TopicPartition { topic, partition } = plan.snapshot.partition.name.clone();
         Self {
             topicfs_split: VERSION,
@@ -116,7 +116,7 @@ impl Split {
     }
 
     /// Opens SOURCE without the cache. Of files, it has only those of the split.
-    pub(crate) fn open(&self, source: &str, config: &Config) -> anyhow::Result<OpenedSource> {
+    pub(crate) fn open(&self, source: &str, config: &Config) -> anyhow::Result<Opened> {
         let opened = match &self.files {
             Some(files) => opening::open_excerpt(config, |options, access| {
                 let excerpt = (self.name(), files.clone());
@@ -124,28 +124,23 @@ impl Split {
             })?,
             None => opening::open_uncached(source, config)?,
         };
-        let named = source_identity(opened.lend());
+        let named = source_identity(&opened);
         ensure!(named == self.source, "the split was planned for {}, not for {named}", self.source);
         ensure!(
-            self.committed
-                || opened.lend().of_topic(&self.topic).options.isolation == Isolation::ReadUncommitted,
+            self.committed || opened.of_topic(&self.topic).options.isolation == Isolation::ReadUncommitted,
             "the split was planned without --committed, so it doesn't know the transactions"
         );
         if self.committed && self.files.is_some() {
             let outcomes =
                 Arc::new(TransactionOutcomes::all_ended().with_aborted(self.aborted.iter().copied()));
-            opened
-                .lend()
-                .views_of(&self.topic)?
-                .iter()
-                .for_each(|view| view.assume_transactions(outcomes.clone()));
+            opened.views_of(&self.topic)?.iter().for_each(|view| view.assume_transactions(outcomes.clone()));
         }
-        opened.lend().of_topic(&self.topic).schemas.adopt_latest_ids(&self.latest_ids);
+        opened.of_topic(&self.topic).schemas.adopt_latest_ids(&self.latest_ids);
         Ok(opened)
     }
 
     /// Fails unless a plan has the split's records. Files report their changes when they are opened.
-    pub(in crate::jobs) fn check(&self, opened: Opened<'_>, plan: &Plan) -> anyhow::Result<()> {
+    pub(in crate::jobs) fn check(&self, opened: &Opened, plan: &Plan) -> anyhow::Result<()> {
         let name = path_of(&self.name());
         let Self { from, to, .. } = *self;
         let partition = &plan.snapshot.partition;

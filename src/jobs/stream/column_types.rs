@@ -41,7 +41,7 @@ struct Found<'a>(BTreeMap<&'a str, (&'a [Subject; 2], [ColumnSchemas; 2])>);
 
 /// Returns `given` with a type for each part that has none.
 pub(crate) fn find(
-    opened: Opened<'_>,
+    opened: &Opened,
     request: &Request<'_>,
     lanes: &Lanes,
     mut given: Types,
@@ -84,7 +84,7 @@ fn subjects_of(lanes: &[Lane]) -> BTreeMap<&str, [Subject; 2]> {
 }
 
 /// Aborted records count too, since the search for them may download a whole log.
-fn plans_of(opened: Opened<'_>, request: &Request<'_>, lanes: &[Lane]) -> anyhow::Result<Vec<Plan>> {
+fn plans_of(opened: &Opened, request: &Request<'_>, lanes: &[Lane]) -> anyhow::Result<Vec<Plan>> {
     let wanted =
         |lane: &Lane| Ok(Wanted { isolation: Isolation::ReadUncommitted, ..lane.wanted(opened, request)? });
     let plans = plan::plan(opened, &lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?);
@@ -94,10 +94,10 @@ fn plans_of(opened: Opened<'_>, request: &Request<'_>, lanes: &[Lane]) -> anyhow
 }
 
 impl<'a> Search<'a> {
-    fn run(&self, opened: Opened<'_>, plans: Vec<Plan>) -> anyhow::Result<Found<'a>> {
+    fn run(&self, opened: &Opened, plans: Vec<Plan>) -> anyhow::Result<Found<'a>> {
         let offsets = plans.iter().map(|plan| plan::count(&plan.offsets)).fold(0, u64::saturating_add);
-        let is_far = opened.source.has_far_files()
-            || plans.iter().any(|plan| plan.snapshot.partition.makes_segments());
+        let is_far =
+            opened.source.has_far_files() || plans.iter().any(|plan| plan.snapshot.partition.is_live());
         if is_far || offsets > CHEAP_OFFSETS {
             let probed = self.read(opened, &Condition::default(), self.probes(&plans))?;
             if self
@@ -136,12 +136,7 @@ impl<'a> Search<'a> {
         probes
     }
 
-    fn read(
-        &self,
-        opened: Opened<'_>,
-        condition: &Condition,
-        pieces: Vec<Piece>,
-    ) -> anyhow::Result<Found<'a>> {
+    fn read(&self, opened: &Opened, condition: &Condition, pieces: Vec<Piece>) -> anyhow::Result<Found<'a>> {
         let topics = self.subjects.iter().map(|(topic, subjects)| (*topic, (subjects, Default::default())));
         let mut found = Found(topics.collect());
         rounds::read(opened, &Search { condition, ..*self }, pieces, &mut found)?;

@@ -92,10 +92,10 @@ impl Lane {
         }
     }
 
-    pub(super) fn wanted(&self, opened: Opened<'_>, request: &Request<'_>) -> anyhow::Result<Wanted> {
+    pub(super) fn wanted(&self, opened: &Opened, request: &Request<'_>) -> anyhow::Result<Wanted> {
         let Passing { view, isolation, filter, range } = &self.records;
         let name = &view.partition.name;
-        let [from, to] = request.bounds.in_topic(opened.options, &name.topic)?.of(name);
+        let [from, to] = request.bounds.in_topic(&opened.options, &name.topic)?.of(name);
         let of_file = match filter {
             Filter::Period(period) if period.from > Period::ALL.from => Some(Bound::Time(period.from)),
             // A lost first segment concerns a file that begins with the log.

@@ -62,7 +62,7 @@ struct Window {
 
 /// Moves the start of each plan, so that each file has at most `count` chosen records. Returns a message if the search was cut short.
 pub(super) fn narrow(
-    opened: Opened<'_>,
+    opened: &Opened,
     work: &RenderWork<'_>,
     verdict: &mut Verdict<'_>,
     plans: &mut [Result<Plan, Gap>],
@@ -104,7 +104,7 @@ impl Window {
 }
 
 impl Search<'_, '_> {
-    fn run(&mut self, opened: Opened<'_>, plans: &[Result<Plan, Gap>], reach: Reach) -> Option<String> {
+    fn run(&mut self, opened: &Opened, plans: &[Result<Plan, Gap>], reach: Reach) -> Option<String> {
         let begun = Instant::now();
         let mut len = (FIRST_OFFSETS / plans.len().max(1)).max(MIN_OFFSETS) as i64;
         let mut searched_len = 0_i64;
@@ -132,7 +132,7 @@ impl Search<'_, '_> {
     }
 
     /// Searches the records that were written meanwhile, if they may have replaced older ones.
-    fn add_later_records(&mut self, opened: Opened<'_>, plans: &mut [Result<Plan, Gap>]) {
+    fn add_later_records(&mut self, opened: &Opened, plans: &mut [Result<Plan, Gap>]) {
         let later = |(lane, plan): (_, &mut Result<Plan, Gap>)| plan.as_mut().ok()?.take_later_window(lane);
         let pieces = Vec::from_iter(plans.iter_mut().enumerate().filter_map(later));
         let lanes = Vec::from_iter(pieces.iter().map(|piece| piece.lane));

@@ -270,7 +270,7 @@ impl RenderWork<'_> {
         let renderer = &lane.records.view.renderer;
         let mut chooser = self.condition.chooser(renderer);
         // Each of a thousand partitions may wait with a large batch. Its rest is then unpacked again in the next turn.
-        let may_wait = self.order == Order::Interleaved || lane.records.view.partition.makes_segments();
+        let may_wait = self.order == Order::Interleaved || lane.records.view.partition.is_live();
         let mut may_stop_within = may_wait && !format.is_of_batches();
         if rows.is_none() && records.uncompressed_len() > HUGE_BYTES {
             // Unpacking it for each turn would take quadratic time.

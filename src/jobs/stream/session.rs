@@ -37,7 +37,7 @@ const WAVE_OFFSETS: u64 = 1 << 16;
 const MIN_WRITE_BYTES: usize = 64 << 10;
 
 struct StreamSession<'a> {
-    opened: Opened<'a>,
+    opened: &'a Opened,
     request: &'a Request<'a>,
     work: &'a RenderWork<'a>,
     /// Has an item for each file: those of the request, and then those that a followed pattern has matched since.
@@ -65,7 +65,7 @@ pub(crate) struct Outcome {
 }
 
 pub(crate) fn run(
-    opened: Opened<'_>,
+    opened: &Opened,
     request: &Request<'_>,
     lanes: Lanes,
     bookmark: Option<Bookmark>,
@@ -155,7 +155,7 @@ impl StreamSession<'_> {
         step.advising(if lanes.iter().any(|lane| lane.rows().is_some()) {
             table::ADVICE
         } else {
-            hints::of_search(self.opened.options, condition, lanes.iter().map(|lane| &*lane.records.view))
+            hints::of_search(&self.opened.options, condition, lanes.iter().map(|lane| &*lane.records.view))
         })
     }
 

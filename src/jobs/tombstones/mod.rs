@@ -35,20 +35,20 @@ pub(super) enum Interval {
 impl Interval {
     /// `origin` is the result of [`origins`] before the first record. Returns `None` if no cleaner has begun a pass since.
     pub(super) fn in_first_pass(
-        opened: Opened<'_>,
+        opened: &Opened,
         partition: &Partition,
         origin: u64,
         time: Duration,
     ) -> Option<Self> {
         let is_same = origin == origin_of(opened, partition);
-        if partition.makes_segments() {
+        if partition.is_live() {
             return Some(if is_same { Self::FirstPass(time) } else { Self::Unknown });
         }
         (!is_same).then(|| if partition.is_in_use() { Self::FirstPass(time) } else { Self::Unknown })
     }
 
     /// The job has all records that the source had at the time `caught_up`.
-    pub(super) fn since_end(opened: Opened<'_>, partition: &Partition, caught_up: Option<Timestamp>) -> Self {
+    pub(super) fn since_end(opened: &Opened, partition: &Partition, caught_up: Option<Timestamp>) -> Self {
         // A backup may have read the partition at the end of its run. Other files may be a copy of any age.
         let read = match opened.source.backup() {
             Some(run) => Some(run.holder.end_time()),
@@ -60,14 +60,14 @@ impl Interval {
     }
 
     /// Returns the reason why a tombstone may be missing, if there is one.
-    pub(super) fn risk(self, opened: Opened<'_>, mut cleaner: Cleaner) -> Option<String> {
-        cleaner.is_old |= opened.source.services().brokers.is_some_and(Cluster::has_old_cleaner);
+    pub(super) fn risk(self, opened: &Opened, mut cleaner: Cleaner) -> Option<String> {
+        cleaner.is_old |= opened.source.brokers().is_some_and(Cluster::has_old_cleaner);
         let reason = match (self, cleaner.tombstone_time) {
             (Self::FirstPass(_) | Self::Unknown, _) if cleaner.is_off => return None,
             (Self::FirstPass(time), _) if time < cleaner.time_after_values() => return None,
             (Self::SinceEnd(time), Some(limit)) if time < limit => return None,
             (Self::Unknown, _) => "its earlier records may come from another replica, or from other files".to_owned(),
-            (_, None) if opened.source.services().brokers.is_some() => {
+            (_, None) if opened.source.brokers().is_some() => {
                 "its delete.retention.ms is not known without the ACL DESCRIBE_CONFIGS".to_owned()
             }
             (_, None) => "its delete.retention.ms is not known".to_owned(),
@@ -94,15 +94,15 @@ pub(super) fn warning(name: &str, reason: &str, place: &str) -> String {
 }
 
 /// Identifies the logs as the next reader will get them. Each number is the same in another process.
-pub(super) fn origins(opened: Opened<'_>, partitions: &[&Partition]) -> Vec<u64> {
-    if let Some(history) = partitions.first().and_then(|first| first.history()) {
+pub(super) fn origins(opened: &Opened, partitions: &[&Partition]) -> Vec<u64> {
+    if let Some(history) = partitions.first().and_then(|first| first.live()) {
         history.find_replicas(&Vec::from_iter(partitions.iter().map(|one| &***one)));
     }
     partitions.iter().map(|one| origin_of(opened, one)).collect()
 }
 
-fn origin_of(opened: Opened<'_>, partition: &Partition) -> u64 {
-    if partition.makes_segments() {
+fn origin_of(opened: &Opened, partition: &Partition) -> u64 {
+    if partition.is_live() {
         return partition.known_compaction().origin;
     }
     if let Some(run) = opened.source.backup() {

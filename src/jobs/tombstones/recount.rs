@@ -116,7 +116,7 @@ impl Recount {
     /// Returns the doubts that remain, each as its partition and its reason. A log that can't be read again stays in doubt.
     pub(in crate::jobs) fn settle(
         &mut self,
-        opened: Opened<'_>,
+        opened: &Opened,
         observer: Observer<'_>,
     ) -> Vec<(TopicPartition, String)> {
         let doubts = Vec::from_iter(std::mem::take(&mut self.doubts).into_values());

@@ -16,7 +16,7 @@ const FIRST_READ: usize = 16 * 1024;
 /// # Errors
 /// If the log can't be read.
 pub(crate) fn batch(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch>, LogError> {
-    if partition.is_fetched_on_demand() {
+    if partition.is_live() {
         return partition.find(entry.offset());
     }
     // The scan that made the entry has found a sound batch at this position, so try it first.
@@ -33,7 +33,7 @@ pub(crate) fn batches(
     entry: &Entry,
     until: Offset,
 ) -> Result<Vec<LocatedBatch>, LogError> {
-    if !partition.is_fetched_on_demand() {
+    if !partition.is_live() {
         return Ok(Vec::from_iter(batch(partition, entry)?));
     }
     let mut next = entry.first_fetched_offset().max(partition.log_start()?);

@@ -71,7 +71,7 @@ impl KeyIndex {
         partition: &Partition,
         options: BuildOptions<'_>,
     ) -> Result<Entries, LogError> {
-        if partition.is_fetched_on_demand() {
+        if partition.is_live() {
             partition.confirm_end(None)?;
             return self.entries_below(partition, partition.log_end()?, options);
         }
@@ -108,7 +108,7 @@ impl KeyIndex {
     /// # Errors
     /// If the partition can't be listed.
     pub(crate) fn is_far(&self, partition: &Partition) -> Result<bool, LogError> {
-        if partition.is_fetched_on_demand() {
+        if partition.is_live() {
             let holes = self.holes_in(partition.log_start()?..partition.log_end()?);
             return Ok(holes.is_none_or(|holes| !holes.is_empty()));
         }

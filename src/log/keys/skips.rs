@@ -31,7 +31,7 @@ impl KeyIndex {
         hashes: &[u64],
         cache: Option<&Sidecars>,
     ) -> Result<Ranges, LogError> {
-        if !partition.is_fetched_on_demand() {
+        if !partition.is_live() {
             return self.skips_on_disk(partition, hashes, cache);
         }
         let mut stretches = self.stretches.lock();

@@ -24,7 +24,7 @@ use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::occupancy::Occupancy;
 use crate::log::partition::Partition;
 use crate::log::sidecar::Sidecars;
-use crate::log::source::on_demand::{HEAD_LEN, SeenBatch};
+use crate::log::source::live::{HEAD_LEN, SeenBatch};
 use crate::storage::cache::open_file;
 use crate::units::{LeaderEpoch, Offset};
 
@@ -37,7 +37,7 @@ pub(super) struct Stretch {
     pub(super) log_bytes: u64,
     /// The last offset that had no record.
     pub(super) last_missing: Option<Offset>,
-    /// See [`KnownCompaction::origin`](crate::log::source::on_demand::KnownCompaction::origin). It is set when the stretch is added to
+    /// See [`KnownCompaction::origin`](crate::log::source::live::KnownCompaction::origin). It is set when the stretch is added to
     /// an index.
     pub(super) origin: u64,
     pub(super) run: Arc<Run>,

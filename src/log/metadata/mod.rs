@@ -14,10 +14,10 @@
 pub mod broker_files;
 pub mod image;
 pub mod metadata_log;
-mod reported;
+pub mod reported;
 pub mod synonyms;
 
-pub use crate::log::source::services::{Layer, TopicInCluster};
+pub use crate::log::metadata::reported::{Layer, TopicInCluster};
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,13 +26,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::client;
 use crate::format::uuid::Uuid;
 use crate::log::metadata::broker_files::BrokerFiles;
 use crate::log::metadata::image::{Configs, Metadata, Replicas};
 use crate::log::metadata::metadata_log::MetadataLog;
 use crate::log::metadata::reported::ReportedConfigs;
 use crate::log::problem::Problem;
-use crate::log::source::services::TopicConfigs;
 use crate::log::source::spec::SourceOptions;
 use crate::storage::files::attached;
 use crate::units::{PartitionId, Timestamp};
@@ -95,8 +95,8 @@ impl Cluster {
     }
 
     /// Asks the source for configurations, if it knows them.
-    pub(crate) fn reported_by(self, source: Option<Arc<dyn TopicConfigs>>) -> Self {
-        Self { reported: source.map(ReportedConfigs::new), ..self }
+    pub(crate) fn reported_by(self, brokers: Option<&client::Cluster>) -> Self {
+        Self { reported: brokers.cloned().map(ReportedConfigs::new), ..self }
     }
 
     /// Whether each call ends within a time limit. Reading files has none, since a file system may hang.

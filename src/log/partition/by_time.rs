@@ -42,7 +42,7 @@ impl Partition {
         start: Offset,
     ) -> Result<Option<TimeAnswer>, LogError> {
         let known = self.find_time(TimeQuery::AtOrAfter(time))?;
-        if known.is_none() && self.makes_segments() {
+        if known.is_none() && self.is_live() {
             return self.first_in_fetched(time).map(Some);
         }
         if known.is_some() || !self.has_far_files() {
@@ -82,7 +82,7 @@ impl Partition {
     /// # Errors
     /// If the source doesn't answer.
     pub(crate) fn end_of_old_uploads(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
-        if self.makes_segments() || !self.has_far_files() {
+        if self.is_live() || !self.has_far_files() {
             return Ok(None);
         }
         let since_1970 = Duration::from_millis(u64::try_from(time.0).unwrap_or(0)).saturating_sub(CLOCK_SKEW);
@@ -102,7 +102,7 @@ impl Partition {
 
     /// Returns offsets between which the log reaches a time, if its timestamps are in order. This is for estimates, and scans nothing.
     pub(crate) fn offsets_around(&self, time: Timestamp) -> Option<Range<Offset>> {
-        if self.makes_segments() {
+        if self.is_live() {
             let found = self.find_time(TimeQuery::AtOrAfter(time)).ok()??;
             let offset = found.map_or(Offset(i64::MAX), |(offset, _)| offset);
             return Some(offset..offset);

@@ -12,9 +12,7 @@ use roaring::RoaringTreemap;
 use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
-use crate::log::source::on_demand::{
-    Detail, KnownCompaction, Lasting, LogHistory, OnDemand, Recheck, UnlistedRuns,
-};
+use crate::log::source::live::{Detail, KnownCompaction, Lasting, LiveSource, Recheck};
 use crate::storage::files::horizon::Horizon;
 use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
@@ -57,7 +55,7 @@ pub(crate) fn look_at_all<'a>(partitions: impl IntoIterator<Item = &'a Partition
 fn look_at_each(partitions: &mut dyn Iterator<Item = &Partition>, detail: Detail) {
     // A live cluster is never combined with another source.
     let mut partitions = partitions.peekable();
-    if let Some(source) = partitions.peek().and_then(|first| first.on_demand()) {
+    if let Some(source) = partitions.peek().and_then(|first| first.live()) {
         source.look_at_all(&partitions.map(|partition| &partition.info).collect::<Vec<_>>(), detail);
         return;
     }
@@ -96,7 +94,7 @@ pub(crate) fn announce<'a>(wants: impl IntoIterator<Item = (&'a Partition, Range
 /// Takes a trait object, like [`look_at_each`].
 fn announce_each(wants: &mut dyn Iterator<Item = (&Partition, Range<Offset>)>) {
     let mut wants = wants.peekable();
-    if let Some(source) = wants.peek().and_then(|(first, _)| first.on_demand()) {
+    if let Some(source) = wants.peek().and_then(|(first, _)| first.live()) {
         source.announce(&wants.map(|(partition, offsets)| (&partition.info, offsets)).collect::<Vec<_>>());
         return;
     }
@@ -120,41 +118,29 @@ fn side_by_side<T: Sync>(items: impl Iterator<Item = T>, read: impl Fn(&T) -> Re
 }
 
 impl Partition {
-    pub(super) fn on_demand(&self) -> Option<&dyn OnDemand> {
-        self.shared.source.on_demand()
+    /// Returns the live cluster that has this partition.
+    pub(crate) fn live(&self) -> Option<&dyn LiveSource> {
+        self.shared.source.live()
     }
 
-    pub(crate) fn unlisted_runs(&self) -> Option<&dyn UnlistedRuns> {
-        self.on_demand().and_then(|_| self.shared.source.services().unlisted_runs)
-    }
-
-    /// Makes a live cluster list all that it has fetched, see [`UnlistedRuns`].
+    /// Makes a live cluster list all that it has fetched.
     pub(crate) fn list_all_runs(&self, lasting: Lasting) {
-        self.unlisted_runs().inspect(|runs| runs.list_all(&self.info, lasting));
-    }
-
-    pub(crate) fn history(&self) -> Option<&dyn LogHistory> {
-        self.on_demand().and_then(|_| self.shared.source.services().history)
+        self.live().inspect(|runs| runs.list_all(&self.info, lasting));
     }
 
     pub(crate) fn known_compaction(&self) -> KnownCompaction {
-        self.history().map(|history| history.compaction(&self.info)).unwrap_or_default()
+        self.live().map(|history| history.compaction(&self.info)).unwrap_or_default()
     }
 
-    /// See [`LogHistory::removed_among`].
+    /// See [`LiveSource::removed_among`].
     pub(crate) fn removed_among(
         &self,
         offsets: impl IntoIterator<Item = Offset>,
         recheck: Recheck,
     ) -> Result<RoaringTreemap, LogError> {
-        let Some(history) = self.history() else { return Ok(RoaringTreemap::new()) };
+        let Some(history) = self.live() else { return Ok(RoaringTreemap::new()) };
         let offsets = offsets.into_iter().map(|offset| offset.0.cast_unsigned()).collect();
         Ok(history.removed_among(&[(&self.info, &offsets)], recheck)?.pop().unwrap_or_default())
-    }
-
-    /// Whether records are fetched when a reader asks for their offsets.
-    pub(crate) fn is_fetched_on_demand(&self) -> bool {
-        self.on_demand().is_some()
     }
 
     /// Counts the truncations that a live cluster has reported to this process.
@@ -174,7 +160,7 @@ impl Partition {
             return Ok(segments.get(Self::holder(&segments, offsets.start)?).cloned());
         }
         loop {
-            self.on_demand().map_or(Ok(()), |source| source.fetch(&self.info, offsets.clone()))?;
+            self.live().map_or(Ok(()), |source| source.fetch(&self.info, offsets.clone()))?;
             // The end is taken first, so that the listing reaches it.
             let is_at_end = offsets.start >= self.log_end()?;
             let segments = self.segments()?;
@@ -196,12 +182,12 @@ impl Partition {
 
     /// Notes that a reader begins with the listed segment at `offsets.start`, so that the following ones are fetched.
     pub(crate) fn read_on(&self, offsets: Range<Offset>) {
-        self.on_demand().inspect(|source| source.read_on(&self.info, offsets));
+        self.live().inspect(|source| source.read_on(&self.info, offsets));
     }
 
-    /// See [`OnDemand::release`].
+    /// See [`LiveSource::release`].
     pub(crate) fn release(&self, offsets: Range<Offset>) {
-        self.on_demand().inspect(|source| source.release(&self.info, offsets));
+        self.live().inspect(|source| source.release(&self.info, offsets));
     }
 
     /// Returns the segments that may have these offsets, up to the current end of the log. `listed` is the caller's listing. The
@@ -211,7 +197,7 @@ impl Partition {
         listed: Arc<[Arc<Segment>]>,
         offsets: Range<Offset>,
     ) -> Result<SegmentsIn<'_>, LogError> {
-        if self.on_demand().is_none() {
+        if self.live().is_none() {
             let first = Self::first_to_read(&listed, offsets.start)?;
             return Ok(SegmentsIn { partition: self, offsets, rest: Rest::Listed(listed, first) });
         }
@@ -237,7 +223,7 @@ impl Partition {
         listed: &[Arc<Segment>],
         target: Offset,
     ) -> Result<Option<LocatedBatch>, LogError> {
-        if self.on_demand().is_none() {
+        if self.live().is_none() {
             return Self::find_in(listed, target);
         }
         let mut from = listed.first().map_or(target, |first| first.base.max(target));
@@ -252,15 +238,15 @@ impl Partition {
 
     /// Returns how many offsets to read first when `count` records are counted back. A live cluster has to send all of them.
     pub(crate) fn first_distance_back(&self, count: u64) -> i64 {
-        self.on_demand().and_then(|_| i64::try_from(count).ok()).unwrap_or(i64::MAX)
+        self.live().and_then(|_| i64::try_from(count).ok()).unwrap_or(i64::MAX)
     }
 
     /// Waits for the current end of a live cluster's log, unless a reader ends before the known one.
     pub(crate) fn confirm_end(&self, reader_end: Option<Offset>) -> Result<(), LogError> {
-        let reaches_end = |_: &&dyn OnDemand| {
+        let reaches_end = |_: &&dyn LiveSource| {
             reader_end.is_none_or(|end| self.known_end().is_none_or(|known| end >= known))
         };
-        self.on_demand().filter(reaches_end).map_or(Ok(()), |source| source.confirm_end(&self.info))
+        self.live().filter(reaches_end).map_or(Ok(()), |source| source.confirm_end(&self.info))
     }
 
     /// Waits for an end of a live cluster's log that is newer than this call.
@@ -269,9 +255,9 @@ impl Partition {
         self.confirm_end(None)
     }
 
-    /// See [`OnDemand::forget_end`].
+    /// See [`LiveSource::forget_end`].
     pub(crate) fn forget_end(&self) {
-        self.on_demand().inspect(|source| source.forget_end(&self.info));
+        self.live().inspect(|source| source.forget_end(&self.info));
     }
 
     /// Keeps a bucket from reading ahead of `end` for this thread, while the result is kept.
@@ -281,13 +267,13 @@ impl Partition {
         Some(Horizon::set(last.path.clone(), move || last.indexed_position(end)))
     }
 
-    /// See [`OnDemand::forget_outdated`].
+    /// See [`LiveSource::forget_outdated`].
     pub(crate) fn forget_outdated(&self) {
-        self.on_demand().inspect(|source| source.forget_outdated(&self.info));
+        self.live().inspect(|source| source.forget_outdated(&self.info));
     }
 
     fn truncations_after(&self, skipped: usize) -> Vec<Offset> {
-        self.on_demand().map(|source| source.truncations(&self.info, skipped)).unwrap_or_default()
+        self.live().map(|source| source.truncations(&self.info, skipped)).unwrap_or_default()
     }
 
     /// Whether a live cluster has reported a truncation since the last listing.

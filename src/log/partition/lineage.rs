@@ -7,6 +7,7 @@ use crate::format::{names, partition_metadata};
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::source::SegmentInfo;
+use crate::log::source::live::LiveSource;
 use crate::log::source::local::tiered;
 use crate::storage::files;
 use crate::units::Offset;
@@ -14,7 +15,7 @@ use crate::units::Offset;
 impl Partition {
     /// Returns the id of the topic; `None` before Kafka 2.8.
     pub(crate) fn topic_id(&self) -> Option<Uuid> {
-        if let Some(cluster) = self.shared.source.services().brokers {
+        if let Some(cluster) = self.live().map(LiveSource::brokers) {
             return cluster.last_metadata().topic(&self.name.topic)?.id;
         }
         let directory = self.origin.directory()?;

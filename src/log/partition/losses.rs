@@ -76,7 +76,7 @@ impl Partition {
 
     /// Returns the offsets that are missing between a segment and the next one, unless compaction or damage explains them.
     pub(crate) fn hole_behind(&self, segment: &Segment) -> Result<Option<Gap>, LogError> {
-        if self.makes_segments() {
+        if self.is_live() {
             return Ok(self.unanswered().into_iter().find(|gap| gap.problem.offset == Some(segment.base)));
         }
         match self.find_hole(segment) {
@@ -298,7 +298,7 @@ impl Partition {
             );
             Gap::at(self.origin.path(), Cause::Unreadable, text).with_offsets(offsets)
         };
-        self.on_demand().into_iter().flat_map(|source| source.unanswered(self)).map(gap).collect()
+        self.live().into_iter().flat_map(|source| source.unanswered(self)).map(gap).collect()
     }
 
     /// Reports a checkpoint that exists, but can't be read. Readers then see records that it would hide.
@@ -363,7 +363,7 @@ impl Partition {
 
     /// Whether a broker may apply retention and compaction to the log at any time.
     pub(crate) fn has_running_broker(&self) -> bool {
-        self.makes_segments() || self.is_in_use()
+        self.is_live() || self.is_in_use()
     }
 
     fn may_be_renaming(&self) -> bool {

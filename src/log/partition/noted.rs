@@ -4,10 +4,10 @@ use crate::format::names;
 use crate::format::uuid::Uuid;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
+use crate::log::metadata::reported::TopicInCluster;
 use crate::log::notes::{Loss, Notes, TopicNote};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
-use crate::log::source::services::TopicInCluster;
 use crate::storage::files;
 
 impl Partition {

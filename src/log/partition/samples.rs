@@ -52,7 +52,7 @@ pub(crate) struct Sample {
 
 impl<'a> Places<'a> {
     pub(crate) fn new(partition: &'a Partition, segments: &'a [Arc<Segment>]) -> Result<Self, LogError> {
-        let log_end = partition.makes_segments().then(|| partition.log_end_of(segments)).transpose()?;
+        let log_end = partition.is_live().then(|| partition.log_end_of(segments)).transpose()?;
         let mut end = 0_u64;
         let ends = segments.iter().map(|segment| {
             end = end.saturating_add(match log_end {
@@ -93,7 +93,7 @@ impl<'a> Places<'a> {
         let len = span.end - span.start;
         let distance = offset.0.abs_diff(segment.base.0);
         let next = cheap_end(segment).map_or(segment.next_segment_offset(), |(_, next)| next);
-        let within = if self.partition.makes_segments() {
+        let within = if self.partition.is_live() {
             distance
         } else if offset >= next {
             len
@@ -120,7 +120,7 @@ impl<'a> Places<'a> {
         let place = place.min(self.count().checked_sub(1)?);
         let index = self.ends.partition_point(|end| *end <= place);
         let segment = self.segments.get(index)?;
-        let sample = if self.partition.makes_segments() {
+        let sample = if self.partition.is_live() {
             let place = place.min(self.count().saturating_sub(LAST_OFFSETS));
             self.fetch(self.segments.first()?.base.plus(place.cast_signed()))
         } else if let Some(packed) = PackedSegment::parse(files::name_of(&segment.path)) {
@@ -133,7 +133,7 @@ impl<'a> Places<'a> {
 
     fn fetch(&self, from: Offset) -> Option<Sample> {
         let from = from.max(self.partition.stored_log_start()?);
-        let cluster = self.partition.shared.source.services().brokers?;
+        let cluster = self.partition.live()?.brokers();
         let cluster = cluster.with_timeout(FETCH_TIMEOUT.min(cluster.settings().timeout));
         let fetch = |max_bytes: u64| {
             let options = FetchOptions { max_bytes: max_bytes.try_into().ok()?, ..FetchOptions::default() };

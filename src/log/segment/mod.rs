@@ -168,7 +168,7 @@ impl Segment {
     /// # Errors
     /// If the segment can't be opened, see [`Self::open`].
     pub(in crate::log) fn begins_behind(&self, offset: Offset) -> Result<bool, LogError> {
-        if self.shared.source.makes_segments() && !self.is_missing() {
+        if self.shared.source.live().is_some() && !self.is_missing() {
             self.open()?;
         }
         Ok(self.min_offset() > offset)
@@ -231,7 +231,7 @@ impl Segment {
 
     /// Whether a broker keeps indexes beside the log. A segment that the source has made has none.
     pub fn has_files_beside(&self) -> bool {
-        !self.shared.source.makes_segments()
+        self.shared.source.live().is_none()
     }
 
     /// Opens a file beside the log, such as an index, and returns its length. `None` if there is no such file, or it can't be
@@ -421,7 +421,7 @@ impl Segment {
     /// # Errors
     /// If the segment can't be opened.
     pub fn estimated_len(&self) -> Result<u64, LogError> {
-        match self.shared.source.on_demand() {
+        match self.shared.source.live() {
             Some(source) => Ok(source.estimated_len(&self.info)),
             None if self.shared.source.read_cost().is_far() => Ok(self.len),
             None => Ok(self.open()?.1),

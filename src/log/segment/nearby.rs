@@ -100,8 +100,7 @@ impl Segment {
 
     /// Asks a live cluster for the position of a batch before `target`.
     fn position_in_run(&self, target: Offset) -> Option<Position> {
-        self.shared.source.on_demand().filter(|_| target > self.base)?;
-        self.shared.source.services().unlisted_runs?.position_before(self, target)
+        self.shared.source.live().filter(|_| target > self.base)?.position_before(self, target)
     }
 
     /// Returns the start of a batch at least `distance` bytes before `offset`, or before the end.

@@ -3,23 +3,21 @@
 //! A [`Source`] must implement four calls: which partitions there are, which segments one of them has, open a segment, and watch for
 //! new records. The others have a default, which is right for a source on this machine whose segments only grow.
 //!
-//! Code above the sources asks what a read costs ([`ReadCost`]), or for an optional part. Where that is not enough, it tells a live
-//! cluster from files by `makes_segments`.
+//! Code above the sources asks what a read costs ([`ReadCost`]), or for the part that only a live cluster has ([`Source::live`]).
 //!
 //! | module | content |
 //! |---|---|
 //! | `listing` | partitions and segments, as a source lists them |
-//! | `on_demand`, [`services`] | optional parts: fetching records; configurations, coordinators and traffic |
+//! | `live` | the trait for that part |
 //! | `spec` | splits SOURCE into paths |
-//! | [`local`] | the source for directories; `live` has the one for a cluster |
+//! | [`local`] | the source for directories; the layer `live` has the one for a cluster |
 //!
 //! Features that need files, such as `segments/`, `dump/`, `clean` and `recover`, ask for the `Origin` of a partition. A partition
 //! without a directory doesn't have these features.
 
 mod listing;
+pub(crate) mod live;
 pub mod local;
-pub(crate) mod on_demand;
-pub mod services;
 pub(crate) mod spec;
 
 pub use listing::{Cost, Origin, PartitionInfo, PartitionList, SegmentInfo};
@@ -35,9 +33,8 @@ use std::time::Duration;
 use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::problem::Problem;
+use crate::log::source::live::LiveSource;
 use crate::log::source::local::checkpoints::Checkpoints;
-use crate::log::source::on_demand::OnDemand;
-use crate::log::source::services::Services;
 use crate::storage::files::unpacked::Room;
 use crate::storage::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
@@ -147,18 +144,6 @@ pub trait Source: Debug + Send + Sync {
         ReadCost::Local
     }
 
-    /// Whether the source makes segments of the records that it fetches, rather than listing those that a broker has written.
-    /// Such segments have no indexes and aren't shown as files. Batches may cross their listed bounds, so a segment learns its
-    /// bounds when it is opened, see [`OpenFile::offsets`].
-    fn makes_segments(&self) -> bool {
-        false
-    }
-
-    /// The optional parts that answer questions which aren't about records.
-    fn services(&self) -> Services<'_> {
-        Services::default()
-    }
-
     /// Whether a segment can be read without fetching or unpacking it first.
     fn is_local(&self, segment: &SegmentInfo) -> bool {
         segment.cost == Cost::Local
@@ -169,8 +154,8 @@ pub trait Source: Debug + Send + Sync {
         Vec::new()
     }
 
-    /// The part of the source that fetches records, if its listings have segments with [`Cost::Missing`].
-    fn on_demand(&self) -> Option<&dyn OnDemand> {
+    /// Returns the part that only a live cluster has. Its listings have segments with [`Cost::Missing`].
+    fn live(&self) -> Option<&dyn LiveSource> {
         None
     }
 

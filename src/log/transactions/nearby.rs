@@ -18,7 +18,7 @@ use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::log::source::SegmentId;
-use crate::log::source::on_demand::Recheck;
+use crate::log::source::live::Recheck;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::log::transactions::{OpenTxn, ScanState, TransactionOutcomes, apply, scanned};
 use crate::storage::bounded;
@@ -82,7 +82,7 @@ impl NearbyTransactions {
             return Ok(state.outcomes.clone());
         }
         scan_on((state, confirmed), partition, segment, needed, sidecars)?;
-        if state.outcomes.last_stable() < needed && partition.is_fetched_on_demand() {
+        if state.outcomes.last_stable() < needed && partition.is_live() {
             // For a fetch response, a broker reads its high watermark a moment before its last stable offset.
             partition.renew_end()?;
             scan_on((state, confirmed), partition, segment, needed, sidecars)?;
@@ -110,7 +110,7 @@ fn scan_on(
     if resumed.is_none() {
         *state = ScanState::default();
     }
-    let unlisted = || partition.unlisted_runs()?.end_of(segment).map(|_| segment.base);
+    let unlisted = || partition.live()?.end_of(segment).map(|_| segment.base);
     let first = resumed.or_else(|| listed(segment.uid)).or_else(unlisted).ok_or_else(|| segment.stale())?;
     for next in partition.segments_in(segments.clone(), first..Offset(i64::MAX))? {
         let next = &next?;

@@ -8,11 +8,12 @@
 
 mod choices;
 pub(crate) mod config_value;
+mod groups;
 mod schema_places;
 pub mod topic_configs;
 pub mod topic_options;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,27 +28,14 @@ use crate::log::keys::KeySpace;
 use crate::opened::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::opened::time_names::Clock;
 use crate::opened::typed_times::argument;
-use crate::storage::cache::contents;
-use crate::storage::files::page_cache;
-use crate::storage::files::unpacked::Room;
 use crate::units::Timestamp;
 use crate::view::formats::format::Formats;
 pub use crate::view::scope::Isolation;
-use crate::write::upkeep::compaction;
 pub use choices::{
     ByTime, Cache, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, Passthrough,
     TimestampType, UpTo,
 };
-
-/// The users who may read a mount.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum Access {
-    /// The user who mounted. Files have mode 0400, and directories 0500.
-    #[default]
-    OwnerOnly,
-    /// The users who may read the source. Owner, group and mode are taken from there, without execute bits on files.
-    FromSource,
-}
+pub use groups::{Access, AppendOptions, CacheOptions, ReadOptions, SharingOptions};
 
 /// All options that decide how a source is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,58 +46,24 @@ pub struct Options {
     pub topics: Vec<TopicRule>,
     /// The built-in formats and the configured templates.
     pub formats: Arc<Formats>,
-    /// How long `stat` of a growing file waits for its new size. Then the caller gets the size that it had before.
-    pub measure_wait: Duration,
-    /// The time limit of a request to a live cluster or a bucket, with all its repetitions.
-    pub cluster_timeout: Option<Duration>,
-    /// How a live cluster is reached.
-    pub client: ClientOptions,
-    /// How buckets are reached, and the keys of encrypted segments.
-    pub archives: ArchiveOptions,
     /// A folder of schemas.
     pub schemas: Option<PathBuf>,
     /// The topic in which a registry keeps its schemas. Empty if none is to be read.
     pub schemas_topic: String,
-    /// The largest batch that is read, in bytes on disk.
-    pub max_batch_bytes: usize,
-    /// The largest batch that is read, in bytes after decompression.
-    pub max_decoded_bytes: usize,
-    /// Whether `cache_dir` is used.
-    pub cache: Cache,
-    /// Fetched records are deleted when they were not used for this long.
-    pub cache_age: Duration,
-    /// Where measurements are saved; by default the user's cache directory.
-    pub cache_dir: Option<PathBuf>,
-    /// The maximum size of the cache in bytes.
-    pub cache_limit: u64,
-    /// The maximum size of unpacked segments in the cache's directory, in bytes.
-    pub unpack_limit: u64,
-    /// How much of the system's page cache reading may fill, in bytes.
-    pub page_cache: u64,
-    /// Which files of `segments/` the kernel reads directly.
-    pub passthrough: Passthrough,
-    /// The maximum memory for all indexes of `by-key`, in bytes.
-    pub by_key_max_memory: u64,
-    /// Whether symbolic links to partition directories are followed.
-    pub follow_symlinks: bool,
-    /// The maximum rate at which measuring reads the source, in bytes per second.
-    pub max_read_rate: Option<u64>,
-    /// How often a mount for appending checks for old segments, in milliseconds.
-    pub retention_check_interval_ms: u64,
-    /// How often it checks for logs to compact, in milliseconds.
-    pub cleaner_backoff_ms: u64,
-    /// The maximum memory for the keys of a partition during compaction, in bytes.
-    pub dedupe_buffer_bytes: usize,
-    /// The settings that a cluster is never asked to give a topic.
-    pub omitted_configs: Vec<String>,
-    /// Whether topics may be deleted.
-    pub allow_delete: bool,
-    /// Whether topics may be created and deleted in the data directory of a cluster.
-    pub allow_cluster_topics: bool,
-    /// Turns extended attributes off. The kernel then stops asking for them.
-    pub noxattr: bool,
-    /// The users who may read the mount.
-    pub access: Access,
+    /// The limits and the ways of reading.
+    pub reading: ReadOptions,
+    /// What may be written, and how old records are removed.
+    pub appending: AppendOptions,
+    /// What is kept on this machine's disk.
+    pub cache: CacheOptions,
+    /// Who else may use a mount.
+    pub sharing: SharingOptions,
+    /// How a live cluster is reached.
+    pub client: ClientOptions,
+    /// How buckets are reached, and the keys of encrypted segments.
+    pub archives: ArchiveOptions,
+    /// The time limit of a request to a live cluster, a registry or a bucket, with all its repetitions.
+    pub cluster_timeout: Option<Duration>,
 }
 
 impl Options {
@@ -137,11 +91,11 @@ impl Options {
 
     /// Returns the options that matter for reading the source's files.
     pub const fn of_source(&self) -> SourceOptions {
-        let Self { max_batch_bytes, max_decoded_bytes, follow_symlinks, cluster_timeout, .. } = *self;
+        let ReadOptions { max_batch_bytes, max_decoded_bytes, follow_symlinks, .. } = self.reading;
         SourceOptions {
             limits: Limits { max_batch_bytes, max_decoded_bytes },
             follow_symlinks,
-            cluster_timeout,
+            cluster_timeout: self.cluster_timeout,
         }
     }
 
@@ -182,39 +136,13 @@ impl Options {
             options,
             route,
             timeout: self.cluster_timeout,
-            room: self.unpack_room(),
+            room: self.cache.unpack_room(),
         }
-    }
-
-    /// Returns where segments may be unpacked: in the cache's directory, or in the system's temporary directory.
-    pub fn unpack_room(&self) -> Room {
-        Room { directories: self.directories(), limit_bytes: self.unpack_limit }
     }
 
     /// Returns where the indexes of `by-key` may be stored, and how much memory they may take.
     pub fn key_space(&self) -> KeySpace {
-        KeySpace::new(self.by_key_max_memory, self.directories())
-    }
-
-    /// Returns `cache_dir`, unless the cache is off.
-    pub(crate) fn used_cache_dir(&self) -> Option<&Path> {
-        self.cache_dir.as_deref().filter(|_| self.cache == Cache::On)
-    }
-
-    /// Deletes the fetched records that were not used for `cache_age`, also while the cache is off.
-    pub(crate) fn expire_cache(&self) {
-        if let Some(Err(error)) =
-            self.cache_dir.as_deref().map(|directory| contents::expire(directory, self.cache_age))
-        {
-            tracing::warn!("can't delete cached records that are older than cache_age: {error}");
-        }
-    }
-
-    fn directories(&self) -> Vec<PathBuf> {
-        match self.cache {
-            Cache::On => self.cache_dir.iter().cloned().chain([std::env::temp_dir()]).collect(),
-            Cache::Off => Vec::new(),
-        }
+        KeySpace::new(self.reading.by_key_max_memory, self.cache.directories())
     }
 }
 
@@ -230,32 +158,15 @@ impl Default for Options {
             topic: TopicChoices::default(),
             topics: Vec::new(),
             formats: Arc::default(),
-            measure_wait: Duration::from_secs(10),
-            max_batch_bytes: 128 << 20,
-            max_decoded_bytes: 256 << 20,
-            omitted_configs: Vec::new(),
-            cache: Cache::On,
-            cache_age: Duration::from_secs(24 * 3600),
-            cache_dir: None,
-            cache_limit: 1 << 30,
-            unpack_limit: 8 << 30,
-            page_cache: page_cache::DEFAULT_LIMIT,
-            passthrough: Passthrough::default(),
-            by_key_max_memory: 64 << 20,
-            follow_symlinks: false,
-            cluster_timeout: None,
-            client: ClientOptions::default(),
-            archives: ArchiveOptions::default(),
             schemas: None,
             schemas_topic: "_schemas".to_owned(),
-            max_read_rate: None,
-            retention_check_interval_ms: 300_000,
-            cleaner_backoff_ms: 15_000,
-            dedupe_buffer_bytes: compaction::DEFAULT_MAP_BYTES,
-            allow_delete: false,
-            allow_cluster_topics: false,
-            noxattr: false,
-            access: Access::default(),
+            reading: ReadOptions::default(),
+            appending: AppendOptions::default(),
+            cache: CacheOptions::default(),
+            sharing: SharingOptions::default(),
+            client: ClientOptions::default(),
+            archives: ArchiveOptions::default(),
+            cluster_timeout: None,
         }
     }
 }

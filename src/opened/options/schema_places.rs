@@ -23,8 +23,9 @@ impl Options {
             .transpose()
             .map(|registry| {
                 let cache = self
-                    .used_cache_dir()
-                    .and_then(|directory| Sidecars::open(directory, self.cache_limit).ok());
+                    .cache
+                    .used_directory()
+                    .and_then(|directory| Sidecars::open(directory, self.cache.limit_bytes).ok());
                 RegistryPlace::new(registry, cache, self.cluster_timeout.unwrap_or(REGISTRY_TIMEOUT))
             });
         Places {

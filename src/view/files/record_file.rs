@@ -90,7 +90,7 @@ impl RecordFile {
 
     /// If the first segment has no index, the search for the first record begins near its end.
     pub(crate) fn near_end(self) -> Self {
-        Self { is_near_end: !self.view.partition.makes_segments(), ..self }
+        Self { is_near_end: !self.view.partition.is_live(), ..self }
     }
 
     /// Finds the first segment, so that it stays readable after retention has deleted it.
@@ -156,7 +156,7 @@ impl RecordFile {
         let mut ends = self.ends();
         if part.sealed_len().is_some() && ends.ends.len() == index {
             ends.ends.push(end);
-            if self.view.partition.unlisted_runs().is_some() {
+            if self.view.partition.live().is_some() {
                 self.parts.lock().pass(index);
             }
         }
@@ -244,7 +244,7 @@ impl RecordFile {
     /// If a segment can't be read.
     pub fn measure_backward(&self) -> Result<(), ViewError> {
         // A cluster's segments are fetched ahead of one sequential reader, which a second thread would disturb.
-        if self.is_within_segment || self.view.partition.makes_segments() {
+        if self.is_within_segment || self.view.partition.is_live() {
             return Ok(());
         }
         let snapshot = &self.snapshot()?.in_background(true);

@@ -51,7 +51,7 @@ impl Snapshot {
         (start, end): (Offset, Offset),
         count: u64,
     ) -> Result<Result<Offset, u64>, LogError> {
-        let segments = match self.partition.makes_segments() {
+        let segments = match self.partition.is_live() {
             true => self.segments_in(start..end)?.collect::<Result<_, _>>()?,
             false => self.segments()?.clone(),
         };

@@ -132,7 +132,7 @@ impl Cursor {
     /// that the cluster has compacted since. Returns false if the reader has to fail.
     pub(super) fn find_again(&mut self) -> bool {
         let is_first_failure = self.refetched.replace(self.next) != Some(self.next);
-        if !self.view.partition.makes_segments() || !is_first_failure || !self.leader_has_last_batch() {
+        if !self.view.partition.is_live() || !is_first_failure || !self.leader_has_last_batch() {
             return false;
         }
         self.at = None;
@@ -218,7 +218,7 @@ impl Cursor {
                 Ok(Stop::NextSegment)
             }
             // This fails if the cluster refuses to send new records.
-            Stop::End if self.view.partition.makes_segments() => {
+            Stop::End if self.view.partition.is_live() => {
                 self.view.partition.fetch_segment(self.next..self.end)?;
                 Ok(Stop::End)
             }
@@ -272,7 +272,7 @@ impl Cursor {
     /// Finds the position of the next offset.
     fn find(&self, segments: &[Arc<Segment>], was_replaced: bool) -> Result<Option<NextBatch>, ViewError> {
         let Some(first) = segments.first() else { return Ok(None) };
-        let segment = match self.view.partition.makes_segments() {
+        let segment = match self.view.partition.is_live() {
             // A cluster reports its truncations, so the last batch needn't be compared.
             true => self.view.partition.fetch_segment(self.next..self.end)?,
             false if first.min_offset() > self.next || was_replaced && !self.goes_on()? => {

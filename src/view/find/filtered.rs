@@ -87,7 +87,7 @@ impl Filtered {
     pub(crate) fn pass_older_segments(&self) -> Result<(), LogError> {
         let (Passing { filter, view, .. }, from) = (&self.passing, *self.needed_from.lock());
         if let Filter::Period(period) = filter
-            && !view.partition.makes_segments()
+            && !view.partition.is_live()
             && !view.partition.has_far_files()
         {
             let first = self.passing.snapshot()?.pass_segments_before(*period, from)?;

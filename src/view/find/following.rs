@@ -159,9 +159,7 @@ impl Streams {
             }
             // A cluster counts a change when it answers again, so its follower waits without a limit.
             Err(error)
-                if is_timeout(&error)
-                    && changes.is_some()
-                    && source.follower.partition().is_fetched_on_demand() =>
+                if is_timeout(&error) && changes.is_some() && source.follower.partition().is_live() =>
             {
                 tracing::warn!(%error, "a follower waits for the cluster");
                 source.idle_since = changes;

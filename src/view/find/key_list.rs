@@ -10,7 +10,7 @@ use crate::log::LogError;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, Entries, Entry};
 use crate::log::partition::ALL_OFFSETS;
-use crate::log::source::on_demand::Recheck;
+use crate::log::source::live::Recheck;
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::find::keys::{Bounds, Failure, Index, SearchedKey};
@@ -110,7 +110,7 @@ impl Snapshot {
         let (mut keys, mut gone, mut rest) = (Vec::new(), Vec::new(), latest);
         let removed = self.partition.removed_among(latest.iter().map(Entry::offset), Recheck::InDoubt)?;
         while let Some((first, last)) = rest.first().zip(rest.last()) {
-            if self.partition.is_fetched_on_demand() && first.offset() >= self.start()? {
+            if self.partition.is_live() && first.offset() >= self.start()? {
                 // Most batches have some key of the page, so they are fetched ahead.
                 self.partition.fetch_segment(first.offset()..last.offset().next())?;
             }
@@ -156,7 +156,7 @@ impl Snapshot {
                 }
             }
             // The later records of a live cluster were fetched just now, and its cleaner doesn't change the cache.
-            if self.partition.is_fetched_on_demand() {
+            if self.partition.is_live() {
                 return Ok(keys);
             }
         }
@@ -165,7 +165,7 @@ impl Snapshot {
 
     /// Whether the cleaner may have used records that `at` doesn't know of.
     fn is_overtaken(&self, at: &KeysAt) -> Result<bool, LogError> {
-        if self.partition.is_fetched_on_demand() {
+        if self.partition.is_live() {
             return Ok(self.partition.known_compaction().log_end.is_some_and(|end| end > at.bounds.end));
         }
         Ok(self.listed_anew().generation()? != at.generation)

@@ -11,7 +11,7 @@ use crate::log::LogError;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, Collector, Ranges};
 use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::units::Offset;
 use crate::view::records::partition_view::{KEY_TYPES, PartitionView};
 use crate::view::records::snapshot::Snapshot;
@@ -28,7 +28,7 @@ pub(crate) struct KeySearch {
 pub(crate) fn prepare_look_ups<'a>(
     logs: &[&'a Snapshot],
 ) -> Result<Vec<(&'a Snapshot, Range<Offset>)>, LogError> {
-    if !logs.iter().any(|log| log.partition.is_fetched_on_demand()) {
+    if !logs.iter().any(|log| log.partition.is_live()) {
         return Ok(logs.iter().map(|log| (*log, ALL_OFFSETS)).collect());
     }
     look_at_all(logs.iter().map(|log| &*log.partition), Detail::Offsets);
@@ -49,7 +49,7 @@ pub(crate) fn prepare_look_ups<'a>(
 }
 
 fn confirm_indexes(logs: &[&Snapshot]) -> Result<(), LogError> {
-    let fetched = logs.iter().filter(|log| log.partition.is_fetched_on_demand());
+    let fetched = logs.iter().filter(|log| log.partition.is_live());
     let indexes = Vec::from_iter(fetched.map(|log| (log.keys(), &*log.partition)));
     keys::confirm_all(&indexes, logs.first().and_then(|first| first.shared.sidecars.as_ref()))
 }
@@ -78,7 +78,7 @@ impl KeySearch {
 
     /// Returns the collector for a reader that begins at `start`. Files are only indexed by `by-key` and `topicfs index`.
     pub(crate) fn collector(&self, start: Offset) -> Option<Collector> {
-        self.view.partition.is_fetched_on_demand().then(|| self.view.keys().collector(start))
+        self.view.partition.is_live().then(|| self.view.keys().collector(start))
     }
 
     /// See [`KeyIndex::learn`](keys::KeyIndex::learn).
@@ -99,7 +99,7 @@ impl PartitionView {
     /// Whether the index of a cluster has met keys that may name a schema, and there is a place to look it up.
     pub(crate) fn has_met_decodable_keys(&self) -> bool {
         let has_places = self.renderer.schemas.as_ref().is_some_and(|schemas| schemas.has_places());
-        has_places && self.partition.is_fetched_on_demand() && self.keys().has_met_framed_keys()
+        has_places && self.partition.is_live() && self.keys().has_met_framed_keys()
     }
 }
 

@@ -10,7 +10,7 @@ use crate::log::LogError;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, BuildOptions, Entries, Entry, KeyIndex};
 use crate::log::partition::ALL_OFFSETS;
-use crate::log::source::on_demand::Recheck;
+use crate::log::source::live::Recheck;
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::find::shown_key::ShownKey;
@@ -323,7 +323,7 @@ impl Snapshot {
             // Listed first, so that the index covers all records of the snapshot.
             snapshot.segments()?;
             let origin = self.partition.known_compaction().origin;
-            let result = match self.partition.is_fetched_on_demand() {
+            let result = match self.partition.is_live() {
                 true => index.entries_below(&self.partition, snapshot.end_of_keys()?, options),
                 false => index.entries(&self.partition, options),
             };

@@ -36,7 +36,7 @@ use crate::catalog::Tree;
 use crate::catalog::known_partitions::KnownPartitions;
 use crate::log::LogError;
 use crate::log::partition::{Partition, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::storage::files::memory;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::partition::{announce, look_at_all};
-use crate::log::source::on_demand::Detail;
+use crate::log::source::live::Detail;
 use crate::units::PartitionId;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;

@@ -93,7 +93,7 @@ impl Snapshot {
     /// Returns the offsets of a live cluster that the index of a look-up by key has ruled out for this filter.
     pub(super) fn fetched_skips(&self, filter: &Filter) -> Result<Ranges, LogError> {
         match filter {
-            _ if !self.partition.is_fetched_on_demand() => Ok(Ranges::default()),
+            _ if !self.partition.is_live() => Ok(Ranges::default()),
             Filter::Key(key) => self.keys().skips(&self.partition, &[hash(key)], None),
             Filter::ShownKey(key) => self.shown_keys().skips(&self.partition, &key.hashes(), None),
             Filter::Everything | Filter::Period(_) | Filter::Table(_) => Ok(Ranges::default()),
@@ -151,7 +151,7 @@ impl Passing {
     /// Finds the next segment that may have records to select, or makes a step towards it.
     fn next_segment(&self, snapshot: &Snapshot, walk: &mut Walk, left: &mut u64) -> Result<Step, LogError> {
         let is_far_period = matches!(self.filter, Filter::Period(_)) && snapshot.partition.has_far_files();
-        if snapshot.partition.makes_segments() || is_far_period {
+        if snapshot.partition.is_live() || is_far_period {
             return self.next_fetched_segment(snapshot, walk, left);
         }
         let (from, end) = (walk.finished_to, self.limit().min(snapshot.limit()));
@@ -317,7 +317,7 @@ impl Passing {
                 // A cluster's new records may be in another segment, which only a new listing shows.
                 let partition = &self.view.partition;
                 let is_sealed =
-                    partition.makes_segments() && partition.segments().map(|_| !map.segment.is_active())?;
+                    partition.is_live() && partition.segments().map(|_| !map.segment.is_active())?;
                 return Ok(if is_sealed { Step::On } else { Step::Done });
             }
             let has_ended = map.reached().is_none_or(|last| last < next);

@@ -17,7 +17,7 @@ impl Snapshot {
     ///
     /// Those behind the previous record may have had records of that time. Earlier ones only get a warning.
     pub(crate) fn gaps_skipped_by_time(&self, time: Timestamp, offset: Offset) -> Result<Vec<Gap>, LogError> {
-        if self.partition.makes_segments() {
+        if self.partition.is_live() {
             return Ok(Vec::new());
         }
         let Some(previous) = self.previous_record(offset)? else {
@@ -56,7 +56,7 @@ impl Snapshot {
     /// Obeys `on_damage` for an answer that depends on the times of all records.
     pub(crate) fn check_all_times(&self) -> Result<(), ViewError> {
         self.check_uploads(ALL_OFFSETS)?;
-        for segment in self.segments()?.iter().filter(|_| !self.partition.makes_segments()) {
+        for segment in self.segments()?.iter().filter(|_| !self.partition.is_live()) {
             if self.first_damage(segment)?.is_some() {
                 self.check_damage(segment.min_offset(), segment.next_segment_offset())?;
             }

@@ -119,7 +119,7 @@ impl Rows {
 
     /// Whether the rows can be found just before they are read. The doubts about an earlier time have to come first.
     pub(crate) fn can_wait(&self) -> bool {
-        self.table.time.is_none() && self.partition().makes_segments()
+        self.table.time.is_none() && self.partition().is_live()
     }
 
     /// Whether the table is whole without the records that have left the beginning of its log.

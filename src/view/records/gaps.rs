@@ -101,7 +101,7 @@ impl Snapshot {
     /// Returns the gaps that are known before reading.
     pub(crate) fn gaps_before(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let partition = &self.partition;
-        if partition.makes_segments() {
+        if partition.is_live() {
             return Ok(Vec::new());
         }
         let mut gaps = partition.noted_gaps();
@@ -139,13 +139,13 @@ impl Snapshot {
     fn losses_after(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let partition = &self.partition;
         let mut gaps = partition.unanswered();
-        if !partition.makes_segments() {
+        if !partition.is_live() {
             gaps.extend(self.gaps_of_unpacking(wanted)?);
         }
         gaps.retain(|gap| gap.touches(wanted));
         // The marker of an open transaction may be lost with the end, and then the records behind its start are hidden.
         let end = if wanted.end > self.bound() { Offset(i64::MAX) } else { wanted.end };
-        if !partition.makes_segments() && self.segments()?.last().is_none_or(|last| last.base < end) {
+        if !partition.is_live() && self.segments()?.last().is_none_or(|last| last.base < end) {
             // A witness only tells how far the log has reached at least.
             let at_end = self.damaged_end()?.into_iter().chain(partition.lost_end()?);
             gaps.extend(at_end.filter(|gap| gap.problem.offset < Some(end)));
@@ -157,7 +157,7 @@ impl Snapshot {
     /// Returns the holes in a range, for a reader that doesn't pass all of its segments. This reads the end of each.
     pub(crate) fn holes_in(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let mut holes = Vec::new();
-        if !self.partition.makes_segments() {
+        if !self.partition.is_live() {
             let visible = wanted.start.max(self.start()?)..wanted.end;
             for segment in self.segments_in(visible.clone())? {
                 holes.extend(self.hole_behind(&*segment?, &visible)?);

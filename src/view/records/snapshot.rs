@@ -214,7 +214,7 @@ impl Snapshot {
         }
         let segments = self.segments()?;
         // A cluster sends no records below the log start.
-        let start = match self.scope.from_first_segment && !self.partition.makes_segments() {
+        let start = match self.scope.from_first_segment && !self.partition.is_live() {
             true => segments.first().map_or(Offset(0), |first| first.min_offset()),
             false => self.partition.log_start_of(segments)?,
         };

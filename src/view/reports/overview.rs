@@ -67,7 +67,7 @@ impl PartitionRow {
     /// Summarises `partition`. Values that can't be read are unknown.
     pub(crate) fn of(partition: &Partition, scope: Scope) -> Self {
         // Listing the segments would wait the full time limit for a broker that is down.
-        let answers = !partition.makes_segments() || partition.known_end().is_some();
+        let answers = !partition.is_live() || partition.known_end().is_some();
         let (summary, unreadable) = match answers.then(|| QuickSummary::of(partition)) {
             Some(Ok(summary)) => (Some(summary), None),
             // A broker is deleting the partition or one of its segments.

@@ -10,7 +10,7 @@ use topicfs::internals::inspect::salvage::{self, copy, plan};
 use topicfs::internals::inspect::verify::Plan;
 use topicfs::internals::log::problem::{Kind, Problem, Severity};
 use topicfs::internals::opened::options::topic_options::TopicOptions;
-use topicfs::internals::opened::options::{From, Options};
+use topicfs::internals::opened::options::{From, Options, ReadOptions};
 
 use crate::LIMITS;
 use crate::archive::Archive;
@@ -26,8 +26,11 @@ use crate::tree::{Tree, scratch};
 pub fn check(tree: &Tree, archive: &Archive) {
     let options = Options {
         topic: TopicOptions { from: From::FirstSegment, ..TopicOptions::default() }.choices(),
-        max_batch_bytes: LIMITS.max_batch_bytes,
-        max_decoded_bytes: LIMITS.max_decoded_bytes,
+        reading: ReadOptions {
+            max_batch_bytes: LIMITS.max_batch_bytes,
+            max_decoded_bytes: LIMITS.max_decoded_bytes,
+            ..ReadOptions::default()
+        },
         ..Options::default()
     };
     let Ok(fs) = Fs::open(&tree.spec(), options.clone(), String::new()) else { return };

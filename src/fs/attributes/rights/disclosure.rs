@@ -18,7 +18,7 @@ use crate::view::reports::configs::{ConfigRow, ConfigSource};
 /// Whether everybody who may read `own` through the mount may also read `other`.
 pub(crate) fn may_tell(call: &Call<'_>, rights: &Rights, own: &Origin, other: &Origin) -> bool {
     // Without permissions from local files, only the user who mounted has access. All nodes of an archive have the same.
-    if call.options.access == Access::OwnerOnly
+    if call.options.sharing.access == Access::OwnerOnly
         || !call.source.has_local_files()
         || !call.source.archives.is_empty()
     {
@@ -35,7 +35,7 @@ pub(crate) fn may_tell(call: &Call<'_>, rights: &Rights, own: &Origin, other: &O
 /// directory before any file in it, so the look-up of a directory calls this.
 pub(crate) fn limit_schemas(call: &Call<'_>, rights: &Rights, topic: &Arc<str>) {
     let registry = &*call.options.schemas_topic;
-    if call.options.access != Access::OwnerOnly && call.tree().topics.contains_key(registry) {
+    if call.options.sharing.access != Access::OwnerOnly && call.tree().topics.contains_key(registry) {
         let is_allowed =
             may_tell(call, rights, &Origin::Topic(topic.clone()), &Origin::Topic(registry.into()));
         call.schemas_of(topic).allow_registry_topic(is_allowed);

@@ -135,7 +135,7 @@ impl RecordFile {
         };
         let from =
             parts.last().map_or(self.start, |last| last.map.segment.next_segment_offset().max(self.start));
-        let segment = match self.view.partition.makes_segments() {
+        let segment = match self.view.partition.is_live() {
             true => self.next_fetched_segment(snapshot, parts.last(), from, &segments)?,
             false => self.next_segment(snapshot, parts.last(), &segments)?,
         };
@@ -144,11 +144,10 @@ impl RecordFile {
             return Ok(NextPart::Missing(from..self.current_end(snapshot)));
         }
         // After a truncation, a cluster's new segment may begin before the end of the last part.
-        let (map, skip) =
-            match parts.is_empty() || (self.view.partition.makes_segments() && segment.base < from) {
-                true => (self.map_from(snapshot, segment, from)?, OnceLock::new()),
-                false => (snapshot.segment_map(segment), OnceLock::from(0)),
-            };
+        let (map, skip) = match parts.is_empty() || (self.view.partition.is_live() && segment.base < from) {
+            true => (self.map_from(snapshot, segment, from)?, OnceLock::new()),
+            false => (snapshot.segment_map(segment), OnceLock::from(0)),
+        };
         let part = Part::new(map, from, continuity, skip);
         parts.slots.push(Slot::Open(part.clone()));
         Ok(NextPart::Listed(part))

@@ -145,8 +145,7 @@ impl Chunks {
         let mut state = self.state.lock();
         let has_room = state.ready_weight() < self.lead();
         // These threads serve all readers, so only the merge itself waits for a broker.
-        let is_fetched =
-            |offset| !partition.makes_segments() || matches!(partition.must_fetch(offset), Ok(false));
+        let is_fetched = |offset| !partition.is_live() || matches!(partition.must_fetch(offset), Ok(false));
         state.is_queued = has_room && matches!(&state.rest, Rest::At(cursor) if is_fetched(cursor.next));
         // The merge meets an error again when it comes to its place.
         state.is_queued && self.render(state).is_ok()

@@ -28,7 +28,7 @@ impl Table {
         let requested = Vec::from_iter(lanes.clone().map(|lane| (lane, self.ranges[lane].1.clone())));
         findings.extend(self.read_ranges(scan, &requested)?);
         // A file of a directory fails by itself after compaction, since its segments are replaced.
-        let is_fetched = lanes.clone().any(|lane| partition(lane).makes_segments());
+        let is_fetched = lanes.clone().any(|lane| partition(lane).is_live());
         if self.time.is_none() && (scan.retention == Retention::Skipped || is_fetched) {
             self.catch_up(scan, &lanes, findings)?;
         }
@@ -54,7 +54,7 @@ impl Table {
         let far =
             ranges.iter().filter(|(lane, offsets)| partition(lane).has_far_files() && !offsets.is_empty());
         announce(far.map(|(lane, offsets)| (partition(lane), offsets.clone())));
-        let is_fetched = ranges.iter().any(|(lane, _)| partition(lane).makes_segments());
+        let is_fetched = ranges.iter().any(|(lane, _)| partition(lane).is_live());
         let crew = if is_fetched { Crew::of(1) } else { Crew::of_all_processors() };
         let mut findings = Vec::new();
         crew.each(

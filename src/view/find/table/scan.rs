@@ -214,7 +214,7 @@ impl History {
 
     /// Only a live cluster is asked about removed records.
     fn add_undecided(&mut self, header: &Header, view: &PartitionView) {
-        if view.partition.is_fetched_on_demand() && !header.is_control {
+        if view.partition.is_live() && !header.is_control {
             self.undecided
                 .insert_range(header.first_known().0.cast_unsigned()..=header.last_offset.0.cast_unsigned());
         }

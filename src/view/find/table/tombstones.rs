@@ -10,7 +10,7 @@ use roaring::RoaringTreemap;
 
 use super::scan::ByLane;
 use super::{Scanned, Table};
-use crate::log::source::on_demand::Recheck;
+use crate::log::source::live::Recheck;
 use crate::view::error::ViewError;
 
 /// Each further scan needs another pass of the cleaner.
@@ -26,7 +26,7 @@ impl Table {
         let views = || self.ranges[lanes.clone()].iter().map(|(view, _)| view);
         let first = &self.ranges[lanes.start].0.partition;
         let mut removed = ByLane::new();
-        let Some(history) = first.history() else { return scan(removed) };
+        let Some(history) = first.live() else { return scan(removed) };
         let mut earlier_rows = Vec::new();
         for _ in 0..MAX_SCANS {
             let mut found = scan(removed.clone())?;

@@ -8,7 +8,7 @@ use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::source::ReadCost;
-use crate::log::source::on_demand::Lasting;
+use crate::log::source::live::Lasting;
 use crate::units::Offset;
 use crate::view::caches::layout::Block;
 use crate::view::caches::segment_map::SegmentMap;
@@ -67,8 +67,7 @@ impl Measured {
     /// Measures from the log start on, using earlier measurements. Reads at most `budget` bytes.
     pub(super) fn of(snapshot: &Snapshot, mut budget: u64) -> Result<Self, LogError> {
         snapshot.partition.list_all_runs(Lasting::UntilNextFetch);
-        let snapshot =
-            &if snapshot.partition.makes_segments() { snapshot.listed_anew() } else { snapshot.clone() };
+        let snapshot = &if snapshot.partition.is_live() { snapshot.listed_anew() } else { snapshot.clone() };
         let bounds = Bounds { start: snapshot.start()?, end: snapshot.end()? };
         let counts = Some(RecordCounts::default());
         let mut measured = Self { measured_to: bounds.start, counts, ..Self::default() };
@@ -237,7 +236,7 @@ pub(super) fn first_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>,
 pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, LogError> {
     let segments = snapshot.segments()?;
     let Some(active) = segments.last().filter(|active| is_quick(snapshot, active)) else { return Ok(None) };
-    if !snapshot.partition.makes_segments() {
+    if !snapshot.partition.is_live() {
         let near = active.start_before(Offset(i64::MAX), CHEAP_BYTES / 4)?.position;
         if active.end()?.position.since(near) > CHEAP_BYTES {
             return Ok(None);

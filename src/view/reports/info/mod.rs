@@ -182,7 +182,7 @@ pub(crate) fn render_asking(
 
 /// Says how to complete the counts. The results of `topicfs index` are of no use before a segment is fetched or unpacked.
 fn how_to_measure(snapshot: &Snapshot) -> Result<String, LogError> {
-    if snapshot.partition.makes_segments() || !snapshot.segments()?.iter().all(|segment| segment.is_local()) {
+    if snapshot.partition.is_live() || !snapshot.segments()?.iter().all(|segment| segment.is_local()) {
         return Ok(
             "a mount measures the log while you read it; topicfs cat --count counts its records".to_owned()
         );

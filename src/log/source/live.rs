@@ -1,4 +1,4 @@
-//! Sources that fetch records when they are needed, such as a live cluster.
+//! What only a live cluster can do. It fetches records when they are needed, and has brokers that answer other questions.
 //!
 //! Such a source lists what it has fetched as segments, and each range between them as one segment with
 //! [`Cost::Missing`](super::Cost::Missing). A reader says which offsets it wants, and then finds them in the next listing.
@@ -10,14 +10,21 @@ use std::time::Instant;
 
 use roaring::RoaringTreemap;
 
+use crate::client::Cluster;
 use crate::format::batch::Batch;
 use crate::log::LogError;
 use crate::log::source::listing::{PartitionInfo, SegmentInfo};
 use crate::storage::files::SegmentId;
 use crate::units::{LeaderEpoch, Offset, Position, Timestamp};
 
-/// The part of a [`Source`](super::Source) that fetches records.
-pub trait OnDemand {
+/// The optional part of a [`Source`](super::Source). It is a trait so that `log` need not import the layer `live`.
+///
+/// Its segments are *runs* of fetched batches. They have no indexes, and aren't shown as files. A run that was not used recently
+/// is listed as missing. [`Self::fetch`] lists it again, with the same id and the same bytes.
+pub trait LiveSource {
+    /// Returns the client of the cluster's brokers.
+    fn brokers(&self) -> &Cluster;
+
     /// Waits until a listed segment holds `offsets.start`, unless the log ends before. The rest of `offsets` may be fetched ahead.
     ///
     /// # Errors
@@ -40,15 +47,13 @@ pub trait OnDemand {
     fn confirm_end(&self, partition: &PartitionInfo) -> Result<(), LogError>;
 
     /// Makes the next [`Self::confirm_end`] ask the source, even if its last answer is recent.
-    fn forget_end(&self, _partition: &PartitionInfo) {}
+    fn forget_end(&self, partition: &PartitionInfo);
 
     /// Returns the offset from which each truncation has replaced records, without the first `skipped` truncations.
     fn truncations(&self, partition: &PartitionInfo, skipped: usize) -> Vec<Offset>;
 
     /// Returns the offsets for which the source has sent only empty answers, and that readers pass over.
-    fn unanswered(&self, _partition: &PartitionInfo) -> Vec<Range<Offset>> {
-        Vec::new()
-    }
+    fn unanswered(&self, partition: &PartitionInfo) -> Vec<Range<Offset>>;
 
     /// Drops fetched records that a compaction may have removed, that were damaged, or that are lost for good. No reader may have the
     /// partition's topic open.
@@ -56,27 +61,23 @@ pub trait OnDemand {
 
     /// Says that the process will read much, and each record once. Its readers get a share of the cache, and go on with the offsets that
     /// are known.
-    fn begin_scan(&self) {}
+    fn begin_scan(&self);
 
     /// Says how often the process needs the records that it reads from now on.
-    fn expect_reads(&self, _reads: Reads) {}
+    fn expect_reads(&self, reads: Reads);
 
     /// Says that all records must come from the source itself, and that none may stay in the cache.
-    fn bypass_cache(&self) {}
+    fn bypass_cache(&self);
 
     /// Forgets the fetched segments within these offsets, since their reader has passed them. The cache keeps their files.
-    fn release(&self, _partition: &PartitionInfo, _offsets: Range<Offset>) {}
+    fn release(&self, partition: &PartitionInfo, offsets: Range<Offset>);
 
     /// Returns the probable length of a segment, without fetching it.
     fn estimated_len(&self, segment: &SegmentInfo) -> u64;
 
     /// Notes what the [`caller`] does. One answer of the source serves a whole walk over directories.
     fn note_visit(&self, visit: Visit<'_>);
-}
 
-/// The segments that a live cluster has fetched, but lists as missing since they were not used recently. [`OnDemand::fetch`] lists such a
-/// run again, with the same id and the same bytes.
-pub(crate) trait UnlistedRuns: Debug + Sync {
     /// Returns the offset after a segment of an earlier listing. `None` if it was deleted or replaced.
     fn end_of(&self, segment: &SegmentInfo) -> Option<Offset>;
 
@@ -86,11 +87,9 @@ pub(crate) trait UnlistedRuns: Debug + Sync {
     /// Returns the position of a batch that ends shortly before `offset`. It stands in for the offset index that a run lacks.
     fn position_before(&self, segment: &SegmentInfo, offset: Offset) -> Option<Position>;
 
+    /// Lists all runs of the partition, also those that were not used recently.
     fn list_all(&self, partition: &PartitionInfo, lasting: Lasting);
-}
 
-/// Tells whether a live cluster has changed a log since it was read, also by an earlier process.
-pub(crate) trait LogHistory: Debug + Sync {
     /// Returns a name for the partition that is the same in each process. `None` if the cluster has none.
     fn lasting_id(&self, partition: &PartitionInfo) -> Option<SegmentId>;
 
@@ -104,6 +103,7 @@ pub(crate) trait LogHistory: Debug + Sync {
     /// Asks the leaders which replicas will send the records, if `client.rack` lets them choose. The partitions' offsets must be known.
     fn find_replicas(&self, partitions: &[&PartitionInfo]);
 
+    /// Returns the traces of compaction that this process has met.
     fn compaction(&self, partition: &PartitionInfo) -> KnownCompaction;
 
     /// Returns the highest last stable offset that a broker has reported, without a request.
@@ -137,7 +137,7 @@ pub(crate) trait LogHistory: Debug + Sync {
 
 /// Says which cached records the brokers are asked about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Recheck {
+pub enum Recheck {
     /// Those whose tombstones may be among the missing offsets. An earlier answer will do.
     InDoubt,
     /// All, whatever earlier answers had. A later record of their key is gone, and it may have replaced them since.
@@ -146,7 +146,7 @@ pub(crate) enum Recheck {
 
 /// The traces of compaction that this process has met in a cluster's log.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct KnownCompaction {
+pub struct KnownCompaction {
     /// Identifies the cleaner whose gaps readers get. It changes with the leader, with the follower that is read, and with `is_mixed`.
     pub(crate) origin: u64,
     /// Whether cached records have the gaps of another replica than the one that is read now.
@@ -157,7 +157,7 @@ pub(crate) struct KnownCompaction {
 
 /// Identifies a batch that was read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct SeenBatch {
+pub struct SeenBatch {
     pub(crate) last_offset: Offset,
     pub(crate) epoch: Option<LeaderEpoch>,
     pub(crate) head: [u8; HEAD_LEN],
@@ -175,9 +175,11 @@ impl SeenBatch {
 
 /// How long all runs of a partition stay listed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Lasting {
+pub enum Lasting {
+    /// Only the runs that were used recently are listed.
     #[default]
     NoLonger,
+    /// For a reader that goes through the listing once.
     UntilNextFetch,
     /// For a reader that would otherwise scan the runs again.
     ForGood,
