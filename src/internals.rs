@@ -3,6 +3,10 @@
 //! Nothing here is promised to other programs. An item has the same path below this module as below the crate.
 //! CI also checks the library without this module, so that the compiler reports code that only tests call.
 
+pub mod caller {
+    pub use crate::caller::{Caller, ThreadId};
+}
+
 pub mod catalog {
     pub use crate::catalog::{Catalog, SourceOptions, coordinators};
 }
@@ -19,7 +23,7 @@ pub mod cli {
 }
 
 pub mod config {
-    pub use crate::config::{Caller, Config};
+    pub use crate::config::{Config, WrittenBy};
 }
 
 pub mod decode {

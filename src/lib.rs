@@ -25,13 +25,14 @@
 //! records    query > input > view > decode
 //! Kafka      inspect > write > catalog > live > archive > log
 //! access     storage > client > net
-//! basics     format > threads > units
+//! basics     format > threads > caller > units
 //! ```
 
 // Without the door for tests, most `pub` items are unreachable. That build is made to find unused code.
 #![cfg_attr(not(feature = "internals"), expect(unreachable_pub, reason = "`internals` reaches these items"))]
 
 mod archive;
+mod caller;
 mod catalog;
 mod cli;
 mod client;

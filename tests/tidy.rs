@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use crate::cli::cookbook::document;
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 24] = [
+const LAYERS: [&str; 25] = [
     "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "opened", "query", "input", "view", "decode",
     "inspect", "write", "catalog", "live", "archive", "log", "storage", "client", "net", "format", "threads",
-    "units",
+    "caller", "units",
 ];
 
 /// No layer of one group may import from the other group. So a backup or a search doesn't depend on the file system.
@@ -267,6 +267,20 @@ fn commands_leave_reading_to_the_reader_and_the_reader_never_prints() {
         for word in rules.iter().filter(|(layer, _)| path.starts_with(layer)).flat_map(|(_, words)| *words) {
             assert!(!text.contains(word), "{} uses {word}", path.display());
         }
+    }
+}
+
+#[test]
+fn one_module_asks_proc_about_other_programs_and_none_decides_by_an_errno_of_ours() {
+    for (path, text) in sources() {
+        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
+        let asks_proc = code.contains("\"/proc/{") || code.contains("\"/proc\"");
+        assert!(!asks_proc || path == Path::new("caller/thread.rs"), "{} reads /proc", path.display());
+        assert!(
+            !code.contains(".errno()") || path == Path::new("fuse/calls.rs"),
+            "{} uses an errno",
+            path.display()
+        );
     }
 }
 

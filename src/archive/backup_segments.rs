@@ -23,6 +23,7 @@ use crate::format::crc32c::Crc32c;
 use crate::format::index::{TIME_ENTRY_LEN, TimeEntry};
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::net::s3::ListedObject;
+use crate::net::s3::Replaced;
 use crate::storage::files::attached::stored::{InTar, StoredFile};
 use crate::storage::files::attached::tree::{Computed, Content, File, hash};
 use crate::storage::files::{self, ReadAt, SourceFile};
@@ -283,9 +284,10 @@ impl OpenedSegment {
             (None, None) => files::open(&self.path())
                 .and_then(|file| local.get_or_init(|| file).read_at(buffer, position)),
         };
-        if !read.as_ref().is_err_and(|error| {
-            matches!(error.kind(), ErrorKind::NotFound | ErrorKind::StaleNetworkFileHandle)
-        }) {
+        if !read
+            .as_ref()
+            .is_err_and(|error| error.kind() == ErrorKind::NotFound || Replaced::cause_of(error).is_some())
+        {
             return read;
         }
         // `--keep` deletes a run's manifest before its segments.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{self, ErrorKind};
+use std::io::{self};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
@@ -13,16 +13,17 @@ use std::time::Duration;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
+use crate::caller::Caller;
 use crate::client::{reuse_buffers, share_buffer, take_buffer};
 use crate::format::batch::HEADER_V2_LEN;
 use crate::format::crc32c::crc32c;
+use crate::net::s3::Replaced;
 use crate::net::s3::{Bucket, ListedObject};
 use crate::storage::cache::contents::OBJECTS;
 use crate::storage::cache::{DiskCache, Entry};
 use crate::storage::files::attached::stored::{StoredFile, Version};
 use crate::storage::files::attached::tree::{Content, hash};
 use crate::storage::files::{ReadAt, horizon};
-use crate::threads::allowance;
 use crate::threads::background::Kind;
 
 const KIB: u64 = 1024;
@@ -98,7 +99,7 @@ struct Part {
     /// The checksum, if an earlier process has left the range in the cache.
     saved: Option<u32>,
     /// Whoever needs the result first does the work, and the others wait. The error is a kind and a message.
-    result: OnceLock<Result<Entry, (ErrorKind, String)>>,
+    result: OnceLock<io::Result<Entry>>,
     /// Set when a reader or the pool has taken on the work.
     is_wanted: OnceLock<()>,
     /// Set when the download has counted towards a reader's limit.
@@ -240,15 +241,13 @@ impl Object {
             let result = self.load(part).map_or_else(|| self.fetch(&part.range), Ok);
             let mut state = self.state();
             state.fault = result.as_ref().err().map(ToString::to_string);
-            result.map_err(|error| {
-                state.remove(part);
-                (error.kind(), error.to_string())
-            })
+            result.inspect_err(|_| state.remove(part))
         };
-        part.result
-            .get_or_init(work)
-            .as_ref()
-            .map_err(|(kind, message)| io::Error::new(*kind, message.clone()))
+        let copy = |error: &io::Error| match Replaced::cause_of(error) {
+            Some(replaced) => io::Error::other(replaced),
+            None => io::Error::new(error.kind(), error.to_string()),
+        };
+        part.result.get_or_init(work).as_ref().map_err(copy)
     }
 
     /// Files of the cache are never synced, so a crash may have damaged one.
@@ -324,7 +323,7 @@ impl Object {
     /// Obeys `download_limit` for logs and tar files. Other requests would inherit a refused checkpoint or index as an unreadable one.
     fn spend(&self, bytes: u64) -> io::Result<()> {
         let has_records = self.is_log() || self.grain() == LOG_GRAIN && self.listed.len > LARGEST_PART;
-        if has_records { allowance::spend(bytes) } else { Ok(()) }
+        if has_records { Ok(Caller::current().count_download(bytes)?) } else { Ok(()) }
     }
 }
 
@@ -334,7 +333,7 @@ impl ReadAt for Object {
             return Ok(0);
         }
         self.read_from(buffer, position).inspect_err(|error| {
-            if error.kind() == ErrorKind::StaleNetworkFileHandle {
+            if Replaced::cause_of(error).is_some() {
                 self.remote.on_replaced.get().inspect(|tell| tell(self.number));
             }
         })

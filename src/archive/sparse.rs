@@ -11,6 +11,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::net::s3::Replaced;
 use crate::storage::files::FileState;
 use crate::storage::files::SourceFile;
 use crate::storage::files::attached::stored::{InTar, StoredFile};
@@ -80,10 +81,7 @@ impl ReadAt for TarFile {
         let Some(old) = self.state else { return Ok(read) };
         match self.file.state()? {
             now if (now.len, now.modified) == (old.len, old.modified) => Ok(read),
-            _ => Err(io::Error::new(
-                io::ErrorKind::StaleNetworkFileHandle,
-                "the tar file has changed since it was opened",
-            )),
+            _ => Err(io::Error::other(Replaced("the tar file has changed since it was opened"))),
         }
     }
 }

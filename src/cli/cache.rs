@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::args::CacheArgs;
 use super::columns::{cell, duration, table};
-use crate::config::{Caller, Config};
+use crate::config::{Config, WrittenBy};
 use crate::reader::opening::cache_dir;
 use crate::storage::cache::contents::{self, Contents, Usage};
 use crate::units::printable::Printable;
 
 pub(super) fn run(args: &CacheArgs) -> anyhow::Result<ExitCode> {
-    let config = Config::load(args.config.as_deref(), &args.options, Caller::Person)?;
+    let config = Config::load(args.config.as_deref(), &args.options, WrittenBy::Person)?;
     let directory = cache_dir(&config.options)
         .context("the cache directory is unknown; set HOME, XDG_CACHE_HOME or -o cache_dir=DIR")?;
     let found = contents::list(&directory);

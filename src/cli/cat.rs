@@ -14,6 +14,7 @@ use super::status::FOUND_WRONG;
 use super::stream::{Stream, print_whole};
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_read_once};
+use crate::log::retry::Attempts;
 use crate::log::source::live::Reads;
 use crate::mount::sys;
 use crate::opened::hints;
@@ -79,7 +80,7 @@ impl Cat<'_> {
             let _step = Step::begin(pattern, fs.extent_of(alike)).advising(hints::OF_RECORDS);
             for found in alike {
                 let Some(file) = file_to_print(fs, found, print, &mut self.code) else { continue };
-                self.print_file(&file, true)?;
+                self.print_file(&file, Attempts::default())?;
             }
         }
         Ok(())
@@ -99,7 +100,7 @@ impl Cat<'_> {
         Ok(())
     }
 
-    fn print_file(&mut self, file: &ExistingPath, may_repeat: bool) -> anyhow::Result<()> {
+    fn print_file(&mut self, file: &ExistingPath, mut attempts: Attempts) -> anyhow::Result<()> {
         if file.node.follow_start().is_some() {
             progress::end_all();
             output::end_with_reader()?;
@@ -114,10 +115,14 @@ impl Cat<'_> {
             Ok(()) if is_empty => self.explain_empty(file),
             Ok(()) => self.note_hint(file),
             Err(ReadError::Fs(error)) => {
-                let is_outdated = may_repeat && is_empty && error.errno() == libc::ESTALE;
-                if is_outdated && let Some(renewed) = self.look_up_again(file) {
-                    return self.print_file(&renewed, false);
-                }
+                let renewed = (is_empty && error.is_outdated()).then(|| self.look_up_again(file)).flatten();
+                let error = match renewed {
+                    Some(renewed) => match attempts.retry(error) {
+                        Ok(()) => return self.print_file(&renewed, attempts),
+                        Err(error) => error,
+                    },
+                    None => error,
+                };
                 self.code = report_invalid_path(self.fs, &file.path, &error);
             }
             Err(ReadError::Write(error)) => return Err(error.into()),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use super::args::{CheckArgs, ConfigArgs, ConfigCommand, warn_if_csv_lacks_values};
-use crate::config::{Caller, Config};
+use crate::config::{Config, WrittenBy};
 use crate::opened::options::topic_options::TopicRule;
 
 /// Runs `topicfs config`.
@@ -23,11 +23,11 @@ pub(crate) fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
 /// # Errors
 /// If the file has a mistake, or the source can't be opened. The first mistake is reported with its line and column.
 fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
-    let config = Config::load(Some(&args.file), &[], Caller::Person)?;
+    let config = Config::load(Some(&args.file), &[], WrittenBy::Person)?;
     warn_if_csv_lacks_values(&config);
     let mut lines = vec![format!("{}: fine", args.file.display())];
     if let Some(source) = &args.source {
-        let (source, mut own) = Config::load_for(source, Some(&args.file), &[], Caller::Person)?;
+        let (source, mut own) = Config::load_for(source, Some(&args.file), &[], WrittenBy::Person)?;
         let source = crate::reader::opening::open_catalog(&source, &mut own.options)?;
         let topics: BTreeSet<String> = source.tree().topics.keys().cloned().collect();
         lines.extend(config.options.topics.iter().map(|rule| matched(rule, &topics)));

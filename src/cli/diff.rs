@@ -15,7 +15,7 @@ use super::output::Stdout;
 use super::source_losses;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::catalog::Catalog;
-use crate::config::Caller;
+use crate::config::WrittenBy;
 use crate::inspect::diff::exchange::PredictedTruncation;
 use crate::inspect::diff::{Comparison, Copy, Count, Divergence};
 use crate::jobs::observer::path_of;
@@ -85,7 +85,7 @@ pub(super) fn run_renamed(args: &DiffArgs, renames: &[String]) -> anyhow::Result
 
 /// `as_of` applies to each source that is a backup, and at least one must be.
 fn open_both(args: &DiffArgs, pairing: &Pairing) -> anyhow::Result<[(Catalog, Options); 2]> {
-    let common = args.options.load(Caller::Person)?;
+    let common = args.options.load(WrittenBy::Person)?;
     let open = |spec: &str, topics: &[String]| {
         let (spec, config) = args.options.resolve(spec, &common)?;
         let mut options = config.into_owned().options;

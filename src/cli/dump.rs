@@ -12,7 +12,7 @@ use super::output::{Stderr, Stdout};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::archive::Archives;
 use crate::client::Settings;
-use crate::config::Caller;
+use crate::config::WrittenBy;
 use crate::format::batch::Limits;
 use crate::format::schema::InternalTopic;
 use crate::live::CLUSTER_SCHEME;
@@ -59,7 +59,7 @@ pub(crate) fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
     let options = DumpOptions::of(args)?;
     let mut out = Stdout;
     let mut outcome = Outcome::default();
-    let config = args.options.load(Caller::Person)?;
+    let config = args.options.load(WrittenBy::Person)?;
     let access = archive_access(&config.options);
     let mut archives = Archives::default();
     for path in args.paths.iter().chain(&args.files) {

@@ -7,7 +7,7 @@ use super::args::{ManifestArgs, ManifestFormat};
 use super::output::Stdout;
 use super::status::FOUND_WRONG;
 use crate::archive::Archives;
-use crate::config::Caller;
+use crate::config::WrittenBy;
 use crate::inspect::manifest::{self, Entry, Examination, Item, Links};
 use crate::reader::opening::archive_access;
 use crate::storage::files::tiered::keys::Keys;
@@ -28,7 +28,7 @@ struct Line {
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub(crate) fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
-    let common = args.options.load(Caller::Person)?;
+    let common = args.options.load(WrittenBy::Person)?;
     let options = &common.options;
     let unpacked = UnpackedFiles::new(archive_access(options).room);
     let limits = options.of_source().limits;

@@ -16,7 +16,7 @@ use super::readers;
 use super::status::COULD_NOT_RUN;
 use super::{closed, own, team};
 use crate::client::Settings;
-use crate::config::{Caller, Config, MountOptions};
+use crate::config::{Config, MountOptions, WrittenBy};
 use crate::fs::attributes::rights::Team;
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
@@ -72,7 +72,7 @@ pub(crate) fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<Exit
 /// # Errors
 /// If mounting fails.
 pub(crate) fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
-    let caller = if args.sloppy { Caller::SloppyMountHelper } else { Caller::MountHelper };
+    let caller = if args.sloppy { WrittenBy::SloppyMountHelper } else { WrittenBy::MountHelper };
     let (source, config) = Config::load_for(&args.source, None, &args.options, caller)?;
     super::args::tunnel::warn_if_local(&source, &config);
     let log = Log { file: log_file(None, &config)?, level: None };
@@ -366,7 +366,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
 /// If mounting fails.
 pub(super) fn mount(fs: Arc<Fs>, plan: &MountPlan) -> Result<Mounted, MountError> {
     let ending = fs.clone();
-    let adapter = Adapter::new(fs.clone()).mounted_on(&plan.path);
+    let adapter = Adapter::new(fs.clone(), &plan.path);
     let mut mounted = session::mount(adapter, plan, move || ending.end_follows())?;
     forget::begin(&fs, mounted.notifier());
     if let Some(root) = mounted.take_writable() {

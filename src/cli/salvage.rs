@@ -13,7 +13,7 @@ use super::messages::counted;
 use super::own;
 use super::status::FOUND_WRONG;
 use crate::archive::backup::manifest::Verdict;
-use crate::config::{Caller, Config};
+use crate::config::{Config, WrittenBy};
 use crate::inspect::salvage::plan::{self, Job, Plan};
 use crate::inspect::salvage::report::{
     CopiedCounts, LostPart, Offsets, OmittedFile, PartitionReport, Report,
@@ -33,7 +33,7 @@ use crate::units::printable::{Printable, escape_json};
 pub(crate) fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (spec, config) =
-        Config::load_for(&args.source, args.config.as_deref(), &args.options, Caller::Person)?;
+        Config::load_for(&args.source, args.config.as_deref(), &args.options, WrittenBy::Person)?;
     super::args::tunnel::warn_if_local(&spec, &config);
     let mut config = config.options;
     let source = crate::reader::opening::open_catalog(&spec, &mut config)?;

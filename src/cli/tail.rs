@@ -14,7 +14,7 @@ use super::paths::{
 use super::pretty::{Look, Output};
 use super::status::report_path_error;
 use super::stream::Stream;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::gaps::Moment;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
@@ -23,6 +23,7 @@ use crate::fs::open_files::follow::FollowRead;
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::watches::Watches;
 use crate::jobs::stream::Start;
+use crate::log::retry::{Attempts, retry_if_overtaken};
 use crate::threads::progress;
 use crate::units::printable::Printable;
 use crate::view::formats::format::{Encodable, Format};
@@ -34,8 +35,6 @@ const PIECE: usize = 128 * 1024;
 /// the second is a fallback for all others.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
-/// Retention comes to each partition of a merged file at its own time, so one more search may not be enough.
-const RETRIES: usize = 4;
 
 /// Runs `topicfs tail`. With `-f`, it prints new lines until it is interrupted.
 ///
@@ -139,8 +138,7 @@ fn open_last_lines<'a>(
     code: &mut ExitCode,
     lines: Lines,
 ) -> Option<(ExistingPath, Result<LastLines<'a>, FsError>)> {
-    // `-n +N` asks for the first records too, so their loss is an error.
-    let mut retries = if matches!(lines, Lines::Last(_)) { RETRIES } else { 0 };
+    let mut attempts = Attempts::default();
     let mut found = found.clone();
     loop {
         let file = match lines {
@@ -152,10 +150,16 @@ fn open_last_lines<'a>(
             let (content, start) = open_at_lines(fs, &node, lines)?;
             Ok((node, OpenFile::new(fs, print, file.clone(), content, start).with_first_bytes(fs)?))
         });
-        let may_retry = retries > 0 && opened.as_ref().is_err_and(|error| error.errno() == libc::ESTALE);
-        let Some(Ok(node)) = may_retry.then(|| fs.resolve(&found.path)) else { return Some((file, opened)) };
+        let error = match opened {
+            // `-n +N` asks for the first records too, so their loss is an error.
+            Err(error) if error.is_outdated() && matches!(lines, Lines::Last(_)) => error,
+            opened => return Some((file, opened)),
+        };
+        let Ok(node) = fs.resolve(&found.path) else { return Some((file, Err(error))) };
+        if let Err(error) = attempts.retry(error) {
+            return Some((file, Err(error)));
+        }
         found.node = node;
-        retries -= 1;
     }
 }
 
@@ -178,7 +182,7 @@ impl<'a> OpenFile<'a> {
     fn with_first_bytes(mut self, fs: &Fs) -> Result<Self, FsError> {
         if self.file.node.follow_start().is_none()
             && let Err(error) = fs.read_content(&self.content, self.end, PIECE, &mut self.unprinted)
-            && error.errno() == libc::ESTALE
+            && error.is_outdated()
         {
             return Err(error);
         }
@@ -354,7 +358,7 @@ fn open_at_lines(fs: &Fs, node: &Node, lines: Lines) -> Result<(Content, u64), F
     let size = match &content {
         Content::Directory(_) => return Err(FsError::IsADirectory),
         // The `tail` of a live cluster only has a size while it is open.
-        _ => match retry_if_transactions_changed(|| Ok(content.size(Effort::All)?))? {
+        _ => match retry_if_overtaken(|| content.size(Effort::All))? {
             Some(size) => size,
             None => fs.attributes(0, node, Effort::All)?.size,
         },

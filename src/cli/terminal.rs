@@ -11,6 +11,7 @@ use rustix::io::ioctl_fionread;
 use rustix::process::{Pid, getpgid, getpgrp, getpid};
 use rustix::termios::{LocalModes, tcgetattr, tcgetpgrp, tcgetwinsize};
 
+use crate::caller::ThreadId;
 use crate::units::printable::Printable;
 
 /// The line stays away for so long after other output. A program behind a pipe prints within this time.
@@ -133,10 +134,10 @@ fn may_stdout_reach_terminal() -> bool {
 /// Whether another process of the same job has the terminal as its standard output. `None` if that can't be found out.
 fn has_neighbour_on_terminal() -> Option<bool> {
     let terminal = fstat(io::stderr()).ok()?.st_rdev;
-    let names = std::fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.file_name());
-    let processes = names.filter_map(|name| Pid::from_raw(name.to_str()?.parse().ok()?));
-    let mut neighbours = processes.filter(|pid| *pid != getpid() && getpgid(Some(*pid)) == Ok(getpgrp()));
-    Some(neighbours.any(|pid| match std::fs::metadata(format!("/proc/{}/fd/1", pid.as_raw_pid())) {
+    let is_in_job = |pid: Pid| pid != getpid() && getpgid(Some(pid)) == Ok(getpgrp());
+    let is_neighbour = |process: &ThreadId| Pid::from_raw(process.0.cast_signed()).is_some_and(is_in_job);
+    let mut neighbours = ThreadId::of_all_processes().ok()?.filter(is_neighbour);
+    Some(neighbours.any(|process| match process.stat_output() {
         Ok(output) => output.rdev() == terminal,
         Err(error) => error.kind() != io::ErrorKind::NotFound,
     }))

@@ -14,7 +14,7 @@ use super::paths::want_only;
 use super::status::FOUND_WRONG;
 use super::verdict::{FindingPrinter, Start};
 use crate::catalog::Catalog;
-use crate::config::Caller;
+use crate::config::WrittenBy;
 use crate::inspect::verify::sources::Sources;
 use crate::inspect::verify::start::{self, Evidence};
 use crate::inspect::verify::{self, Counts, Plan, Report};
@@ -50,7 +50,7 @@ struct Summary<'a> {
 
 /// Like [`run`], for the partitions that these names and patterns select. Without any, it checks all.
 pub(super) fn run_for(args: &VerifyArgs, topics: &[String]) -> anyhow::Result<ExitCode> {
-    let common = args.options.load(Caller::Person)?;
+    let common = args.options.load(WrittenBy::Person)?;
     warn_of_read_rate(&common);
     let (mut specs, mut options) = (Vec::new(), common.options.of_source());
     for spec in &args.sources {

@@ -8,7 +8,7 @@ use crate::format::uuid::Uuid;
 use crate::units::{LeaderEpoch, PartitionId, TopicPartition};
 
 /// The number of a broker in its cluster (`node.id`).
-pub type BrokerId = i32;
+pub(crate) type BrokerId = i32;
 
 /// The brokers and topics of a cluster, as a broker knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

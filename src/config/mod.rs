@@ -47,7 +47,7 @@ pub(crate) use kind::local_timezone;
 pub(crate) use named::{has_default_source, source_names};
 pub(crate) use text::read as read_text;
 pub(crate) use value::{parse_duration, parse_size};
-pub use words::Caller;
+pub use words::WrittenBy;
 pub(crate) use words::split_at_commas;
 
 /// All settings that the user can choose.
@@ -124,7 +124,7 @@ impl Config {
     ///
     /// # Errors
     /// If the file can't be read, or for the first invalid option.
-    pub fn load(file: Option<&Path>, options: &[String], caller: Caller) -> Result<Self, ConfigError> {
+    pub fn load(file: Option<&Path>, options: &[String], caller: WrittenBy) -> Result<Self, ConfigError> {
         Self::default().with(file, options, caller)
     }
 
@@ -133,14 +133,14 @@ impl Config {
         source: &str,
         file: Option<&Path>,
         options: &[String],
-        caller: Caller,
+        caller: WrittenBy,
     ) -> Result<(String, Self), ConfigError> {
         let mut config = Self::default();
         let source = named::resolve(source, &mut config)?;
         Ok((source, config.with(file, options, caller)?))
     }
 
-    fn with(self, file: Option<&Path>, options: &[String], caller: Caller) -> Result<Self, ConfigError> {
+    fn with(self, file: Option<&Path>, options: &[String], caller: WrittenBy) -> Result<Self, ConfigError> {
         let (mut config, words) = (self, words::parse(options, caller)?);
         if let Some(path) = file.or(words.config_file.as_deref()) {
             let text = text::read(path);

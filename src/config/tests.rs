@@ -14,10 +14,10 @@ fn read(text: &str) -> Result<Config, String> {
 }
 
 fn words(options: &str) -> Result<Config, String> {
-    words_of(Caller::Person, options)
+    words_of(WrittenBy::Person, options)
 }
 
-fn words_of(caller: Caller, options: &str) -> Result<Config, String> {
+fn words_of(caller: WrittenBy, options: &str) -> Result<Config, String> {
     Config::load(None, &[options.to_owned()], caller).map_err(|error| error.to_string())
 }
 
@@ -143,15 +143,15 @@ fn rw_is_only_an_error_on_the_command_line() {
         words("rw"),
         Err("-o rw: a mount is read-only; to append records, use `--rw` or the option `append`".to_owned())
     );
-    assert_eq!(words_of(Caller::MountHelper, "rw"), Ok(Config::default()));
+    assert_eq!(words_of(WrittenBy::MountHelper, "rw"), Ok(Config::default()));
 }
 
 #[test]
 fn unknown_options_are_errors_unless_mount_is_sloppy() {
     let near = "-o isolaton=x: unknown option, did you mean `isolation`?";
     assert_eq!(words("ro,isolaton=x"), Err(near.to_owned()));
-    assert_eq!(words_of(Caller::MountHelper, "isolaton=x"), Err(near.to_owned()));
-    assert_eq!(words_of(Caller::SloppyMountHelper, "isolaton=x"), Ok(Config::default()));
+    assert_eq!(words_of(WrittenBy::MountHelper, "isolaton=x"), Err(near.to_owned()));
+    assert_eq!(words_of(WrittenBy::SloppyMountHelper, "isolaton=x"), Ok(Config::default()));
     let far = "-o tea: unknown option; `topicfs mount --help` lists them";
     assert_eq!(words("tea"), Err(far.to_owned()));
 }
@@ -183,20 +183,20 @@ fn options_override_the_file_and_earlier_options() {
     std::fs::write(&file, "tail_records: 7\nfrom: first-segment\n").unwrap();
     let load = |options: &[&str]| {
         let options: Vec<String> = options.iter().map(ToString::to_string).collect();
-        Config::load(Some(&file), &options, Caller::Person).unwrap().options
+        Config::load(Some(&file), &options, WrittenBy::Person).unwrap().options
     };
     assert_eq!(load(&[]).topic.tail_records, Some(7));
     let options = load(&["tail_records=8", "tail_records=9"]).topic;
     assert_eq!((options.tail_records, options.from), (Some(9), Some(From::FirstSegment)));
 
     let named = format!("config={}", file.display());
-    let config = Config::load(None, &[named], Caller::MountHelper).unwrap();
+    let config = Config::load(None, &[named], WrittenBy::MountHelper).unwrap();
     assert_eq!(config.options.of_topic("x").tail_records, 7);
 }
 
 #[test]
 fn a_missing_file_is_named() {
-    let error = Config::load(Some(Path::new("/no/such.yaml")), &[], Caller::Person).unwrap_err();
+    let error = Config::load(Some(Path::new("/no/such.yaml")), &[], WrittenBy::Person).unwrap_err();
     assert_eq!(error.to_string(), "/no/such.yaml: No such file or directory (os error 2)");
 }
 
@@ -350,7 +350,7 @@ fn an_option_applies_to_all_topics_but_rules_of_the_file_stay() {
     let file = directory.path().join("c.yaml");
     std::fs::write(&file, "value: hex\ntopics:\n  a: {value: base64}\nformats: {csv: '%o'}\n").unwrap();
     let words = ["value=json,formats_listed=csv:txt,timezone=europe/berlin".to_owned()];
-    let options = Config::load(Some(&file), &words, Caller::Person).unwrap().options;
+    let options = Config::load(Some(&file), &words, WrittenBy::Person).unwrap().options;
     assert_eq!(
         (options.of_topic("a").value, options.of_topic("b").value),
         (Encoding::Base64, Encoding::Json)
@@ -367,7 +367,7 @@ fn formats_of_the_command_line_override_the_file() {
     let file = directory.path().join("c.yaml");
     std::fs::write(&file, "formats: {a: '%o', b: '%k'}\n").unwrap();
     let words = [r"formats_listed=kv:a,formats=kv:%k=%s\n,formats=a:%o\,%k".to_owned()];
-    let options = Config::load(Some(&file), &words, Caller::Person).unwrap().options;
+    let options = Config::load(Some(&file), &words, WrittenBy::Person).unwrap().options;
     let formats: Vec<_> =
         options.formats.templates().map(|(name, template)| (name, template.text())).collect();
     assert_eq!(formats, [("a", "%o,%k"), ("b", "%k"), ("kv", "%k=%s\\n")]);
@@ -397,7 +397,7 @@ fn a_file_is_read_as_editors_save_it() {
     let file = directory.path().join("c.yaml");
     let load = |bytes: &[u8]| {
         std::fs::write(&file, bytes).unwrap();
-        Config::load(Some(&file), &[], Caller::Person).map_err(|error| error.to_string())
+        Config::load(Some(&file), &[], WrittenBy::Person).map_err(|error| error.to_string())
     };
     let text = "isolation: read_committed\ntopics:\n  a:\n    key: hex\nformats:\n  x: '%o\\n'\n";
     let expected = load(text.as_bytes()).unwrap();
@@ -461,7 +461,7 @@ fn every_documented_configuration_is_valid_and_has_an_effect() {
     let mut seen = 0;
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
-        let config = Config::load(Some(&path), &[], Caller::Person).unwrap();
+        let config = Config::load(Some(&path), &[], WrittenBy::Person).unwrap();
         assert_ne!(config, Config::default(), "{}", path.display());
         seen += 1;
     }
@@ -523,7 +523,7 @@ fn many_rules_are_loaded_and_only_the_matching_ones_apply() {
 
 #[test]
 fn an_option_for_some_topics_wins_over_one_for_all() {
-    let load = |text: &str| Config::load(None, &[text.to_owned()], Caller::Person);
+    let load = |text: &str| Config::load(None, &[text.to_owned()], WrittenBy::Person);
     let options =
         load("pay*:retention.ms=-1,retention.ms=5,x-ray:cleanup.policy=compact:delete").unwrap().options;
     assert_eq!(["payments", "orders"].map(|topic| options.of_topic(topic).retention_ms), [-1, 5]);

@@ -11,7 +11,7 @@ use crate::view::formats::template::Template;
 
 /// The source of the `-o` options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Caller {
+pub enum WrittenBy {
     /// A user on the command line. `rw` is a mistake there.
     Person,
     /// mount(8). It passes `rw` whenever fstab doesn't say `ro`.
@@ -99,7 +99,7 @@ impl OptionValue {
 }
 
 /// Parses all `-o` arguments. A comma inside a value is written as `\,`.
-pub(super) fn parse(options: &[String], caller: Caller) -> Result<ParsedOptions, ConfigError> {
+pub(super) fn parse(options: &[String], caller: WrittenBy) -> Result<ParsedOptions, ConfigError> {
     let mut words = ParsedOptions::default();
     for word in options.iter().flat_map(|option| split_at_commas(option)) {
         add(&mut words, &word, caller)?;
@@ -107,7 +107,7 @@ pub(super) fn parse(options: &[String], caller: Caller) -> Result<ParsedOptions,
     Ok(words)
 }
 
-fn add(words: &mut ParsedOptions, word: &str, caller: Caller) -> Result<(), ConfigError> {
+fn add(words: &mut ParsedOptions, word: &str, caller: WrittenBy) -> Result<(), ConfigError> {
     let (name, value) = match word.split_once('=') {
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (word, None),
@@ -147,7 +147,7 @@ fn add(words: &mut ParsedOptions, word: &str, caller: Caller) -> Result<(), Conf
         }
         (name, value) => match AnyKey::find(name) {
             Some(key) => words.settings.push((key, OptionValue(value))),
-            None if caller == Caller::SloppyMountHelper => {}
+            None if caller == WrittenBy::SloppyMountHelper => {}
             None => {
                 // People also try the settings of a client here.
                 let is_secret = SECRET_WORDS.iter().any(|word| name.to_ascii_lowercase().contains(word))
@@ -202,8 +202,8 @@ pub(super) fn with_formats(
     Ok(formats)
 }
 
-fn is_ignored(name: &str, has_value: bool, caller: Caller) -> bool {
-    let from_mount = caller != Caller::Person && name == "rw";
+fn is_ignored(name: &str, has_value: bool, caller: WrittenBy) -> bool {
+    let from_mount = caller != WrittenBy::Person && name == "rw";
     let plain = !has_value && (IGNORED.contains(&name) || name.is_empty() || from_mount);
     plain || name == "comment" || name.starts_with("x-") || name.starts_with("X-")
 }

@@ -4,7 +4,7 @@ use crate::units::PartitionId;
 
 /// The rule of a family of producers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyHash {
+pub enum KeyHash {
     /// Java's producer, and librdkafka's `murmur2_random`.
     Murmur2,
     /// librdkafka's default, `consistent_random`.

@@ -15,9 +15,10 @@ use jiff::tz::Offset as UtcOffset;
 
 use crate::decode::TopicSchemas;
 use crate::format::names;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::names::grammar;
 use crate::fs::names::node::{AllKey, Node, PartitionKey};
+use crate::log::retry::retry_if_changed;
 use crate::opened::options::Listing;
 use crate::opened::time_names::Clock;
 
@@ -166,26 +167,17 @@ impl Call<'_> {
         &self,
         mut work: impl FnMut() -> Result<T, FsError>,
     ) -> Result<T, FsError> {
-        /// A node whose records are gone fails each time, so the number is small.
-        const RETRIES: usize = 3;
-        let failed = |error| {
+        let failed = |error: FsError| {
             // A search that a broker's cleaner has overtaken doesn't prove that a record is absent.
             let is_doubtful = matches!(error, FsError::NotFound)
                 && self.listed.snapshots.borrow().values().any(|snapshot| snapshot.has_lost_segments());
-            if FsError::errno(&error) == libc::ESTALE {
+            if error.is_outdated() {
                 self.settle_changed_partitions();
             }
             self.look_again();
-            if is_doubtful { FsError::UnknownHandle } else { error }
+            if is_doubtful { FsError::Renewed } else { error }
         };
-        let mut attempt = || retry_if_transactions_changed(|| work().map_err(failed));
-        for _ in 0..RETRIES {
-            match attempt() {
-                Err(error) if error.errno() == libc::ESTALE => {}
-                done => return done,
-            }
-        }
-        attempt()
+        retry_if_changed(|| work().map_err(failed))
     }
 
     /// An attempt may have failed at cached records that were lost and then compacted. The next one must not fail at the next such run.
@@ -357,7 +349,7 @@ mod tests {
         assert_eq!(segments(&call), 1);
         assert!(!call.tree().topics.contains_key("new"));
         assert_eq!(segments(&fs.call()), 2, "the next call looks anew");
-        assert!(call.retry_if_source_changed(|| Err::<(), _>(FsError::UnknownHandle)).is_err());
+        assert!(call.retry_if_source_changed(|| Err::<(), _>(FsError::Renewed)).is_err());
         assert_eq!(segments(&call), 2);
         assert!(call.tree().topics.contains_key("new"));
     }

@@ -2,10 +2,12 @@
 
 use std::io;
 
+use crate::caller::Stopped;
 use crate::client::{ClientError, ErrorKind};
 use crate::input::error::LineError;
 use crate::input::writer::WriteError;
 use crate::log::LogError;
+use crate::log::retry::{Change, Changed};
 use crate::opened::error::{GROUP_DENIED, LookUpError};
 use crate::units::PartitionId;
 use crate::view::error::ViewError;
@@ -35,9 +37,18 @@ pub enum FsError {
     /// A directory was used as a file.
     #[error("is a directory")]
     IsADirectory,
-    /// The inode or the handle is unknown, or its file has been replaced.
+    /// The mount has no inode or handle with this number.
     #[error("stale file handle")]
     UnknownHandle,
+    /// The name stands for another file by now. The kernel looks it up again when it gets `ESTALE`.
+    #[error("stale file handle")]
+    Renewed,
+    /// The program no longer waits, so it never sees this error.
+    #[error("the program no longer waits for the answer")]
+    Abandoned,
+    /// A program that follows a file has waited `measure_wait` for its new size.
+    #[error("measuring a file: timed out")]
+    SizeOverdue,
     /// The file has no extended attribute of this name.
     #[error("no such attribute")]
     NoAttribute,
@@ -90,21 +101,6 @@ pub enum FsError {
     },
 }
 
-/// Calls `work`, and again if transactions have ended meanwhile, so that it sees the new state.
-pub(crate) fn retry_if_transactions_changed<T>(
-    mut work: impl FnMut() -> Result<T, FsError>,
-) -> Result<T, FsError> {
-    /// Far more than ever needed. It only prevents an endless loop.
-    const TRIES: usize = 100;
-    for _ in 0..TRIES {
-        match work() {
-            Err(FsError::View(ViewError::Log(LogError::TransactionsChanged { .. }))) => {}
-            done => return done,
-        }
-    }
-    work()
-}
-
 /// Describes the names that are valid in `by-offset`.
 pub const BY_OFFSET: &str = "an offset (12345), last-N, A~N, A+N or a range (A..B, A.., ..B, A..+N), alone or with .txt, .jsonl, \
                              .tsv, .csv, .log, .dump or a format of yours; one record also with .key or .json";
@@ -135,15 +131,47 @@ impl From<LookUpError> for FsError {
     }
 }
 
+impl Changed for FsError {
+    fn change(&self) -> Option<Change> {
+        match self {
+            Self::Renewed => Some(Change::Replaced),
+            Self::View(error) => error.change(),
+            _ => None,
+        }
+    }
+
+    fn given_up(self) -> Self {
+        match self {
+            Self::View(error) => Self::View(error.given_up()),
+            error => error,
+        }
+    }
+}
+
 impl FsError {
     /// Makes the error for a name that `grammar` doesn't allow.
     pub fn bad_name(name: &str, grammar: &'static str) -> Self {
         Self::BadName { name: name.to_owned(), grammar }
     }
 
-    /// Whether the source can't be read: a file fails, a broker is down, or the user lacks the right.
+    /// Whether the source can't be read: a file fails, a broker is down, the user lacks the right, or `download_limit` forbids it.
     pub(crate) const fn is_unreadable(&self) -> bool {
-        matches!(self, Self::Source { .. } | Self::View(ViewError::Log(LogError::Io { .. })))
+        let Self::View(ViewError::Log(error)) = self else { return matches!(self, Self::Source { .. }) };
+        matches!(error, LogError::Io { .. } | LogError::Stopped { cause: Stopped::OverLimit(_), .. })
+    }
+
+    /// Whether a change of the log has outdated the node or the open file.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.change().is_some()
+    }
+
+    /// Whether a cluster or a bucket has not answered in time. A time-out of a disk has an errno, and means that the disk has failed.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        let (Self::View(ViewError::Log(LogError::Io { source, .. })) | Self::Source { source, .. }) = self
+        else {
+            return false;
+        };
+        source.kind() == io::ErrorKind::TimedOut && source.raw_os_error().is_none()
     }
 
     /// Makes the error for an operation that is not allowed.
@@ -157,10 +185,9 @@ impl FsError {
             Self::NotFound | Self::BadName { .. } => libc::ENOENT,
             Self::NotADirectory => libc::ENOTDIR,
             Self::IsADirectory => libc::EISDIR,
-            Self::UnknownHandle
-            | Self::View(ViewError::Log(LogError::Stale { .. } | LogError::TransactionsChanged { .. })) => {
-                libc::ESTALE
-            }
+            Self::UnknownHandle | Self::Renewed => libc::ESTALE,
+            Self::Abandoned => libc::EINTR,
+            Self::SizeOverdue => libc::ETIMEDOUT,
             Self::NoAttribute => libc::ENODATA,
             Self::NoAttributes => libc::ENOSYS,
             Self::ReadOnly => libc::EROFS,
@@ -181,14 +208,9 @@ impl FsError {
                 libc::EROFS
             }
             Self::Open(OpenError::NeedsRecovery { .. }) => libc::EIO,
-            Self::View(
-                ViewError::Damaged { .. }
-                | ViewError::Incomplete(_)
-                | ViewError::Log(LogError::NotASource { .. }),
-            ) => libc::EIO,
-            Self::View(ViewError::Log(LogError::Io { source, .. })) | Self::Source { source, .. } => {
-                errno_of(source)
-            }
+            Self::View(ViewError::Damaged { .. } | ViewError::Incomplete(_)) => libc::EIO,
+            Self::View(ViewError::Log(error)) => errno_of_read(error),
+            Self::Source { source, .. } => errno_of(source),
         }
     }
 
@@ -202,16 +224,19 @@ impl FsError {
             | Self::NoAttribute
             | Self::NoAttributes
             | Self::Exists
+            | Self::Abandoned
+            | Self::View(ViewError::Log(LogError::Stopped { cause: Stopped::Abandoned, .. }))
             // This error was logged where the line was refused.
             | Self::Write(_)
             | Self::ReadOnly => tracing::Level::DEBUG,
             Self::UnknownHandle
+            | Self::Renewed
             | Self::Unknown { .. }
-            | Self::View(ViewError::Log(LogError::Stale { .. } | LogError::TransactionsChanged { .. })) => {
+            | Self::View(ViewError::Log(LogError::Stale { .. } | LogError::Overtaken { .. })) => {
                 tracing::Level::INFO
             }
             Self::View(_) | Self::Source { .. } | Self::Open(_) | Self::Topic(_) => tracing::Level::WARN,
-            Self::Refused { .. } | Self::BadPartition { .. } => tracing::Level::WARN,
+            Self::Refused { .. } | Self::BadPartition { .. } | Self::SizeOverdue => tracing::Level::WARN,
         }
     }
 }
@@ -247,12 +272,21 @@ fn errno_of_cluster(error: &ClientError) -> i32 {
 
 /// Returns the errno for a program that writes. It must learn of a full disk, among others.
 fn errno_of_log(error: &LogError) -> i32 {
+    if let LogError::Io { source, .. } = error
+        && let Some(errno @ (libc::ENOSPC | libc::EDQUOT | libc::EROFS | libc::EEXIST | libc::EFBIG)) =
+            source.raw_os_error()
+    {
+        return errno;
+    }
+    errno_of_read(error)
+}
+
+fn errno_of_read(error: &LogError) -> i32 {
     match error {
-        LogError::Io { source, .. } => match source.raw_os_error() {
-            Some(errno @ (libc::ENOSPC | libc::EDQUOT | libc::EROFS | libc::EEXIST | libc::EFBIG)) => errno,
-            _ => errno_of(source),
-        },
-        LogError::Stale { .. } | LogError::TransactionsChanged { .. } => libc::ESTALE,
+        LogError::Io { source, .. } => errno_of(source),
+        LogError::Stale { .. } | LogError::Overtaken { .. } | LogError::KeepsChanging { .. } => libc::ESTALE,
+        LogError::Stopped { cause: Stopped::Abandoned, .. } => libc::EINTR,
+        LogError::Stopped { cause: Stopped::OverLimit(_), .. } => libc::EFBIG,
         LogError::NotASource { .. } => libc::EIO,
     }
 }
@@ -267,7 +301,6 @@ fn errno_of(error: &io::Error) -> i32 {
         None => match error.kind() {
             io::ErrorKind::PermissionDenied => libc::EACCES,
             io::ErrorKind::TimedOut => libc::ETIMEDOUT,
-            io::ErrorKind::StaleNetworkFileHandle => libc::ESTALE,
             io::ErrorKind::OutOfMemory => libc::ENOMEM,
             io::ErrorKind::FileTooLarge => libc::EFBIG,
             _ => libc::EIO,

@@ -107,7 +107,7 @@ fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsE
     for part in selection.iter().flat_map(parts_of) {
         match part.gaps(call, moment) {
             // An open file may outlive its partition.
-            Err(error) if [libc::ENOENT, libc::ESTALE].contains(&error.errno()) => {}
+            Err(error) if matches!(error, FsError::NotFound) || error.is_outdated() => {}
             found => gaps.extend(found?),
         }
         if let Some(run) = call.source.backup().filter(|_| moment == Moment::Start) {

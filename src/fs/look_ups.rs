@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
+use crate::caller::{Caller, Freshness};
 use crate::fs::attributes::caching::{NAME_TTL, Validity};
 use crate::fs::attributes::callers::SizeNeed;
 use crate::fs::attributes::{Attributes, Owner, exact, stat};
@@ -13,16 +14,13 @@ use crate::fs::names::node::Node;
 use crate::fs::names::reach::{Reach, ends_with_log, names_file_of_partitions};
 use crate::fs::names::{Names, current, lookup, unreadable};
 use crate::fs::open_files::name_followers::{Course, resumed};
-use crate::fs::open_files::waiting::IsWanted;
 use crate::fs::renewal;
-use crate::log::source::live::Freshness;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// A name that the kernel asks for.
 #[derive(Clone, Copy)]
 struct Question<'a> {
-    /// The thread of the program. `None` for a call of the library.
-    caller: Option<u32>,
+    caller: &'a Caller,
     parent: u64,
     directory: &'a Node,
     name: &'a OsStr,
@@ -33,20 +31,9 @@ impl Fs {
     ///
     /// # Errors
     /// [`FsError::NotFound`], or if the source can't be read.
-    #[cfg(feature = "internals")]
-    pub fn lookup(&self, parent: u64, name: &OsStr) -> Result<(Attributes, Duration), FsError> {
-        self.answer_lookup(Question {
-            caller: None,
-            parent,
-            directory: &*self.names.inodes.get(parent)?,
-            name,
-        })
-    }
-
-    /// Like [`Self::lookup`], for the thread `caller`.
-    pub(crate) fn lookup_for(
+    pub fn lookup(
         &self,
-        caller: u32,
+        caller: &Caller,
         parent: u64,
         name: &OsStr,
     ) -> Result<(Attributes, Duration), FsError> {
@@ -55,25 +42,17 @@ impl Fs {
         {
             return Ok((own, self.name_ttl(parent, name)));
         }
-        self.answer_lookup(Question {
-            caller: Some(caller),
-            parent,
-            directory: &*self.names.inodes.get(parent)?,
-            name,
-        })
-    }
-
-    fn answer_lookup(&self, question: Question<'_>) -> Result<(Attributes, Duration), FsError> {
-        let Question { caller, parent, directory, name } = question;
+        let directory = &*self.names.inodes.get(parent)?;
+        let question = Question { caller, parent, directory, name };
         let call = self.call();
         let reservations = &self.names.reservations;
         let answer = |node: Node| {
-            let _running = caller.map(|caller| reservations.begin_request(caller, &node));
+            let _running = reservations.begin_request(caller.thread(), &node);
             let ino = self.names.look_up(parent, directory, name, &node);
             let found =
                 stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES)).inspect_err(|_| {
                     self.forget(ino, 1);
-                    caller.inspect(|caller| reservations.end(*caller, &node));
+                    reservations.end(caller.thread(), &node);
                 })?;
             // The kernel has to ask again, since the answer to a look-up can't show another number.
             let is_renewed = self.note_found(question, &node);
@@ -89,44 +68,45 @@ impl Fs {
     /// Notes the result of a look-up. Returns whether the program that asks sees the inode number of an earlier file.
     fn note_found(&self, Question { caller, parent, name, .. }: Question<'_>, node: &Node) -> bool {
         let Names { copiers, inodes, .. } = &self.names;
-        caller.filter(|_| renewal::is_file_of_partitions(node)).is_some_and(|caller| {
-            copiers.note(caller, (parent, name), node, inodes.number(node));
-            copiers.number_of(caller, node).is_some()
-        })
+        if !renewal::is_file_of_partitions(node) {
+            return false;
+        }
+        copiers.note(caller, (parent, name), node, inodes.number(node));
+        copiers.number_of(caller.thread(), node).is_some()
     }
 
     /// Returns the node that a name stands for in the program that asks.
     fn node_for(&self, call: &Call<'_>, question: Question<'_>) -> Result<Node, FsError> {
-        let Question { parent, directory, name, .. } = question;
+        let Question { caller, parent, directory, name } = question;
         let text = name.to_string_lossy();
         let reach = Reach::of(call, directory, &text);
         let may_change =
             reach.moves() || call.source.live().is_some() && names_file_of_partitions(call, directory, &text);
-        let Some(caller) = question.caller.filter(|_| may_change) else {
-            return unreadable::child_for(self, call, question.caller.unwrap_or(0), directory, name);
-        };
+        if !may_change {
+            return unreadable::child_for(self, call, caller, directory, name);
+        }
         let need = SizeNeed::of(caller);
         let freshness =
             if need == SizeNeed::Lists { Freshness::Loose } else { reach.freshness(call, directory) };
-        let _demand = freshness.demand();
+        let _entered = caller.clone().demanding(freshness).enter();
         if need.only_looks() {
             return unreadable::child_for(self, call, caller, directory, name);
         }
         let (reservations, handles) = (&self.names.reservations, &self.open_files.handles);
-        if let Some(reserved) = reservations.node_of(caller, parent, name) {
+        if let Some(reserved) = reservations.node_of(caller.thread(), parent, name) {
             if current::is_current(call, handles, &reserved).unwrap_or(false) {
                 return Ok(reserved);
             }
-            reservations.end(caller, &reserved);
+            reservations.end(caller.thread(), &reserved);
         }
         let mut node = unreadable::child_for(self, call, caller, directory, name)?;
         // The last known end is good enough for `head-3` in an outage, unless it has cut the file short.
         if freshness == Freshness::Recent && ends_with_log(call, &node)? {
-            let _demand = Freshness::Current.demand();
+            let _entered = caller.clone().demanding(Freshness::Current).enter();
             call.look_again();
             node = unreadable::child_for(self, call, caller, directory, name)?;
         }
-        match self.open_files.name_followers.course(call, caller, &node) {
+        match self.open_files.name_followers.course(call, caller.thread(), &node) {
             Some(Course::ReadsOn(open)) if !self.open_files.end_readers.contains(open.ino) => {
                 return Ok(Node::clone(&open.node));
             }
@@ -138,14 +118,14 @@ impl Fs {
         if call.source.live().is_some() && !self.needs_own_inode(caller, parent, name) {
             renewal::settle_lost_records(self, call, &node)?;
             if !current::is_current(call, handles, &node)? {
-                return Err(FsError::UnknownHandle);
+                return Err(FsError::Renewed);
             }
         }
         Ok(reservations.reserve(caller, Some((parent, name)), node))
     }
 
     /// Lets a live cluster drop outdated records before a reader looks a name up. Afterwards that would change the file's inode.
-    pub(crate) fn refresh_before_lookup(&self, caller: u32, parent: u64, name: &OsStr) {
+    pub(crate) fn refresh_before_lookup(&self, caller: &Caller, parent: u64, name: &OsStr) {
         let call = self.call();
         if let Ok(parent) = self.names.inodes.get(parent)
             && call.source.live().is_some()
@@ -186,25 +166,19 @@ impl Fs {
         Some(attributes)
     }
 
-    /// Finds the node of a provisional inode for the thread `caller`. Does nothing for other inodes.
+    /// Finds the node of a provisional inode for the caller. Does nothing for other inodes.
     ///
     /// # Errors
     /// If the name doesn't exist, or the topics can't be listed.
-    pub(crate) fn finish_lookup(
-        &self,
-        caller: u32,
-        ino: u64,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<(), FsError> {
+    pub(crate) fn finish_lookup(&self, caller: &Caller, ino: u64) -> Result<(), FsError> {
         let Some(lookup) = self.names.deferred.pending(ino) else { return Ok(()) };
-        self.wait_before_lookup(lookup.parent, &lookup.name, is_wanted)?;
-        if !is_wanted() {
-            return Err(FsError::UnknownHandle);
+        self.wait_before_lookup(lookup.parent, &lookup.name, caller)?;
+        if !caller.is_waiting() {
+            return Err(FsError::Abandoned);
         }
         let call = self.call();
         let directory = &*self.names.inodes.get(lookup.parent)?;
-        let question =
-            Question { caller: Some(caller), parent: lookup.parent, directory, name: &lookup.name };
+        let question = Question { caller, parent: lookup.parent, directory, name: &lookup.name };
         // As in any look-up, a file whose attributes can't be read gets a stand-in. Otherwise each `stat` would fail with `ESTALE`.
         let readable_node = || {
             let node = self.node_for(&call, question)?;
@@ -218,7 +192,7 @@ impl Fs {
             .or_else(|error| unreadable::stand_in(&call, directory, &lookup.name, error))?;
         // A new topic may have taken the name of a file in the root.
         if node.is_dir() != lookup.is_dir {
-            return Err(FsError::UnknownHandle);
+            return Err(FsError::Renewed);
         }
         self.note_found(question, &node);
         self.names.deferred.finish(&self.names.inodes, ino, node);

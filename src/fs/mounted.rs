@@ -1,11 +1,13 @@
 //! The type [`Fs`]: a mounted source and its parts. Its methods for the calls of the kernel are in `operations`.
 
 use std::ops::Deref;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
+use rustix::process::{getegid, geteuid};
+
+use crate::caller::Caller;
 use crate::fs::appending::Writing;
 use crate::fs::attributes::Owner;
 use crate::fs::attributes::profiles::Profiles;
@@ -20,7 +22,6 @@ use crate::fs::names::lookup::Resolver;
 use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::names::{Names, all};
 use crate::fs::open_files::OpenFiles;
-use crate::fs::open_files::waiting::IsWanted;
 use crate::fs::open_files::waiting::Waiting;
 use crate::opened::options::Options;
 
@@ -78,12 +79,10 @@ impl Fs {
     }
 
     pub(crate) fn showing(opened: Opened, config_text: String) -> Self {
-        let process = std::fs::metadata("/proc/self").ok();
-        let (uid, gid) = process.map_or((0, 0), |meta| (meta.uid(), meta.gid()));
         Self {
             config_text,
             started: SystemTime::now(),
-            rights: Rights::new(Owner::only(uid, gid)),
+            rights: Rights::new(Owner::only(geteuid().as_raw(), getegid().as_raw())),
             names: Names::default(),
             profiles: Profiles::default(),
             not_text: NotText::default(),
@@ -112,12 +111,12 @@ impl Fs {
         }
     }
 
-    pub(super) fn waiting<'a>(&'a self, is_wanted: IsWanted<'a>) -> Waiting<'a> {
+    pub(super) fn waiting<'a>(&'a self, caller: &'a Caller) -> Waiting<'a> {
         Waiting {
             call: self.call(),
             measuring: &self.open_files.measuring,
             inodes: &self.names.inodes,
-            is_wanted,
+            caller,
         }
     }
 

@@ -7,6 +7,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use parking_lot::Mutex;
+
+use crate::caller::{Caller, Entered};
 use crate::fs::attributes::caching::{ReadMode, Validity};
 use crate::fs::attributes::callers::{Purpose, SizeNeed};
 use crate::fs::attributes::forecast::Forecast;
@@ -23,21 +26,23 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::names::reach::freshness_at_opening;
-use crate::fs::names::tails::begins_at_opening;
+use crate::fs::names::tails::{self, begins_at_opening};
+use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::follow::{FollowFile, FollowRead};
 use crate::fs::open_files::handles::{Content, Handle, Read};
 use crate::fs::open_files::name_followers::{Course, report_change, resumed};
-use crate::fs::open_files::waiting::{IsWanted, NEAR_BYTES};
+use crate::fs::open_files::opener::Opener;
+use crate::fs::open_files::waiting::NEAR_BYTES;
 use crate::fs::renewal;
-use crate::log::source::live::{Visit, set_caller};
+use crate::log::source::live::Visit;
 use crate::storage::files::page_cache::PageCache;
-use crate::threads::allowance::{self, Allowance, Entered};
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::files::ahead::Reader;
+use crate::view::scope::Effort;
 
 impl Fs {
-    /// Whether the thread `caller` may go by a guess that the kernel still has for an open file.
-    pub(crate) fn may_use_guess(&self, caller: u32, ino: u64, purpose: Purpose) -> bool {
+    /// Whether the caller may go by a guess that the kernel still has for an open file.
+    pub(crate) fn may_use_guess(&self, caller: &Caller, ino: u64, purpose: Purpose) -> bool {
         self.open_files.reported_sizes.may_have_guess(ino)
             && (purpose == Purpose::SeekFromEnd || SizeNeed::of(caller) != SizeNeed::Streams)
     }
@@ -61,84 +66,68 @@ impl Fs {
         self.open_files.reported_sizes.forget(ino, || self.names.inodes.get(ino).is_ok());
     }
 
-    /// Opens a file or directory. Returns the number of the handle, and how the kernel has to read it.
+    /// Opens a file or directory, in the same way for all programs.
     ///
     /// # Errors
     /// If the source can't be read.
-    pub fn open_node(&self, ino: u64) -> Result<(u64, ReadMode), FsError> {
+    pub fn open_node(&self, caller: &Caller, ino: u64) -> Result<Arc<Handle>, FsError> {
         let call = self.call();
         let node = self.names.inodes.get(ino)?;
         let content = opening::content(self, &call, ino, &node)?;
         gaps::check_opened(&call, &node)?;
-        Ok(self.add_handle(&call, ino, node, content))
+        Ok(self.add_handle(&call, caller, ino, node, content))
     }
 
-    /// Like [`Self::open_node`], for the thread `caller`.
-    pub(crate) fn open_for(
-        &self,
-        caller: u32,
-        ino: u64,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<(u64, ReadMode), FsError> {
+    /// Opens a file as this program needs it. Returns the number of the handle, and how the kernel has to read it.
+    pub(crate) fn open_for(&self, caller: &Caller, ino: u64) -> Result<(u64, ReadMode), FsError> {
         let call = self.call();
         let node = self.names.inodes.get(ino)?;
-        if let Some(text) = self.open_files.reported_sizes.take_promised(caller, ino) {
-            return Ok(self.add_handle(&call, ino, node, text));
+        if let Some(text) = self.open_files.reported_sizes.take_promised(caller.thread(), ino) {
+            return Ok(opened_as(&self.add_handle(&call, caller, ino, node, text)));
         }
         let reservations = &self.names.reservations;
         if call.source.live().is_some() && renewal::is_file_of_partitions(&node) {
             renewal::forget_outdated(self, &call, &node);
             renewal::reserve_for_opening(self, &call, caller, &node);
         }
-        let _running = reservations.begin_request(caller, &node);
-        let course = self.open_files.name_followers.course(&call, caller, &node);
+        let _running = reservations.begin_request(caller.thread(), &node);
+        let course = self.open_files.name_followers.course(&call, caller.thread(), &node);
         // A program that only compares inodes needs no new end, and must not fail in an outage.
         let is_new = !matches!(course, Some(Course::ReadsOn(_)));
-        let _demand = is_new.then(|| freshness_at_opening(&node).demand());
+        let _entered = is_new.then(|| caller.clone().demanding(freshness_at_opening(&node)).enter());
         let opened = match &course {
             Some(Course::ReadsOn(open))
                 if open.node == node && !self.open_files.end_readers.contains(open.ino) =>
             {
-                Ok(self.add_handle(&call, ino, node.clone(), open.content.clone()))
+                Ok(self.add_handle(&call, caller, ino, node.clone(), open.content.clone()))
             }
             Some(Course::Resumes(places)) if resumed(&call, Node::clone(&node), places)? != *node => {
-                Err(FsError::UnknownHandle)
+                Err(FsError::Renewed)
             }
-            Some(Course::Resumes(_)) => self.open_shared(caller, ino, is_wanted),
-            _ => self
-                .open_log_end(caller, ino, is_wanted)
-                .transpose()
-                .unwrap_or_else(|| self.open_shared(caller, ino, is_wanted)),
+            Some(Course::Resumes(_)) => self.open_shared(caller, ino),
+            _ => self.open_log_end(caller, ino).transpose().unwrap_or_else(|| self.open_shared(caller, ino)),
         };
-        reservations.end(caller, &node);
-        let (number, read_mode) = opened?;
+        reservations.end(caller.thread(), &node);
+        let handle = opened?;
         if node.is_growing() {
-            self.note_follower(&call, caller, number, course)?;
+            self.note_follower(&call, caller, &handle, course);
         }
-        Ok((number, read_mode))
+        Ok(opened_as(&handle))
     }
 
     /// Notes the file from which `tail -F` prints from now on, unless it has only opened its name to compare the inode.
-    fn note_follower(
-        &self,
-        call: &Call<'_>,
-        caller: u32,
-        number: u64,
-        course: Option<Course>,
-    ) -> Result<(), FsError> {
-        let handle = self.open_files.handles.get(number)?;
+    fn note_follower(&self, call: &Call<'_>, caller: &Caller, handle: &Arc<Handle>, course: Option<Course>) {
         let places = match course {
-            Some(Course::ReadsOn(_)) => return Ok(()),
-            None if !follows_names(caller) => return Ok(()),
+            Some(Course::ReadsOn(_)) => return,
+            None if !follows_names(caller) => return,
             None => None,
             Some(course) => {
                 let starts = handle.content.first_places();
-                report_change(call, caller, &handle.node, &course, &starts);
+                report_change(call, caller.thread(), &handle.node, &course, &starts);
                 matches!(course, Course::Resumes(_)).then_some(starts)
             }
         };
-        self.open_files.name_followers.follow(call, caller, (number, handle), places);
-        Ok(())
+        self.open_files.name_followers.follow(call, handle, places);
     }
 
     /// Opens a file that all programs share.
@@ -146,111 +135,110 @@ impl Fs {
     /// A follower opens its name again now and then, and starts anew if that fails. So if retention deletes records of
     /// the tail between the look-up and this call, it gets the tail that it follows once more. `tail` also gets its file
     /// once more during an outage.
-    fn open_shared(
-        &self,
-        caller: u32,
-        ino: u64,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<(u64, ReadMode), FsError> {
+    fn open_shared(&self, caller: &Caller, ino: u64) -> Result<Arc<Handle>, FsError> {
         renewal::settle_lost_records(self, &self.call(), &*self.names.inodes.get(ino)?)?;
-        let opened = self.open_node(ino).or_else(|error| {
+        let handle = self.open_node(caller, ino).or_else(|error| {
             let call = self.call();
             let followed = self.followed_tails(&call, caller, ino).first().copied();
-            let is_replaced = error.errno() == libc::ESTALE;
+            let is_replaced = error.is_outdated();
             let followed =
                 if is_replaced { followed } else { self.followed_in_outage(caller, ino, followed, &error) };
             let content = self.open_files.handles.content_of(|handle| Some(handle.ino) == followed);
             match followed.zip(content) {
-                Some((own, content)) => Ok(self.add_handle(&call, own, self.names.inodes.get(own)?, content)),
+                Some((own, content)) => {
+                    Ok(self.add_handle(&call, caller, own, self.names.inodes.get(own)?, content))
+                }
                 None => Err(error),
             }
         })?;
-        self.note_caller(opened.0, caller);
-        self.open_files.reported_sizes.note_opener(ino, opened.0, caller);
-        if is_wanted() {
-            self.open_files.openers.opened(caller, ino, opened.0);
+        self.note_opener(caller, &handle);
+        Ok(handle)
+    }
+
+    /// Finds out what the program will need of a handle that it has just opened.
+    fn note_opener(&self, caller: &Caller, handle: &Handle) {
+        let OpenFiles { handles, reported_sizes, estimates, .. } = &self.open_files;
+        let thread = caller.thread();
+        if let Content::Append(file) = &handle.content {
+            file.note_caller(thread);
         }
-        let handle = self.open_files.handles.get(opened.0)?;
-        let limit = self.open_files.low_estimates.in_command_of(caller, &handle.node);
-        let is_watched = self.open_files.cut_copies.opened(caller, opened.0, &handle, limit);
-        // The page cache would hide where the program stops.
-        Ok(if is_watched { (opened.0, ReadMode::Direct) } else { opened })
+        let is_earlier = |other: &Handle| {
+            other.ino == handle.ino && other.number != handle.number && other.opener.thread == thread
+        };
+        if reported_sizes.last_exact(thread, handle.ino).is_some() && handles.first(is_earlier).is_none() {
+            reported_sizes.forget_exact(thread, handle.ino);
+        }
+        handle.opener.recognise(caller);
+        let known_size = || handle.content.size(Effort::Bytes(0)).ok().flatten();
+        if let Some(copy) = estimates.copy_by(caller, &handle.node, known_size) {
+            handle.opener.copy.get_or_init(|| Mutex::new(copy));
+        }
     }
 
     /// Returns the inode under which `tail` already has a file open, if `error` says that its source is unreadable.
     fn followed_in_outage(
         &self,
-        caller: u32,
+        caller: &Caller,
         ino: u64,
         replaced: Option<u64>,
         error: &FsError,
     ) -> Option<u64> {
         let node =
             self.names.inodes.get(ino).ok().filter(|_| error.is_unreadable() && is_named_tail(caller))?;
-        let numbers = self.open_files.openers.handles_of(caller);
-        let mut own = numbers.into_iter().filter_map(|number| self.open_files.handles.get(number).ok());
-        replaced.or_else(|| own.find(|handle| handle.node == node).map(|handle| handle.ino))
+        let is_own = |handle: &Handle| handle.opener.is_watched_in(caller.thread()) && handle.node == node;
+        replaced.or_else(|| self.open_files.handles.first(is_own).map(|handle| handle.ino))
     }
 
-    /// Returns the inodes under which the process of `caller` has the name of `ino` open, and can read on.
-    fn followed_tails(&self, call: &Call<'_>, caller: u32, ino: u64) -> Vec<u64> {
+    /// Returns the inodes under which the process of the caller has the name of `ino` open, and can read on.
+    fn followed_tails(&self, call: &Call<'_>, caller: &Caller, ino: u64) -> Vec<u64> {
         let Ok(node) = self.names.inodes.get(ino) else { return Vec::new() };
-        match self.open_files.name_followers.course(call, caller, &node) {
+        match self.open_files.name_followers.course(call, caller.thread(), &node) {
             Some(Course::ReadsOn(open)) if !self.open_files.end_readers.contains(open.ino) => vec![open.ino],
             Some(_) => Vec::new(),
-            None => self.names.tails.followed(call, &self.open_files.handles, caller, &node),
+            None => tails::followed(call, &self.open_files.handles, caller.thread(), &node),
         }
     }
 
     pub(super) fn add_handle(
         &self,
         call: &Call<'_>,
+        caller: &Caller,
         ino: u64,
         node: Arc<Node>,
         content: Content,
-    ) -> (u64, ReadMode) {
+    ) -> Arc<Handle> {
         let read_mode = stat::read_mode(self, call, ino, &node, &content);
         self.names.inodes.opened(ino);
         self.open_files.growing.opened(call, ino, &node);
         self.names.tails.opened(&node);
         let counts = self.topic_counts.of(node.topic().filter(|_| !node.is_dir()));
-        let mut handle = Handle { ino, node, content, read_mode, reader: Reader::default(), counts };
-        let read_mode = self.open_files.reported_sizes.report_first_size(call, &handle);
-        handle.read_mode = read_mode;
+        let number = self.open_files.handles.next_number();
+        let opener = Arc::new(Opener::new(caller.thread()));
+        let mut handle =
+            Handle { number, opener, ino, node, content, read_mode, reader: Reader::default(), counts };
+        handle.read_mode = self.open_files.reported_sizes.report_first_size(call, &handle);
         if !begins_at_opening(&handle.node) {
-            return (self.open_files.handles.add(handle), read_mode);
+            return self.open_files.handles.add(handle);
         }
         // Programs that open such a tail at the same time may have found different starts.
-        let node = handle.node.clone();
-        let number = self.open_files.handles.add_sharing(handle);
-        self.contents.forget(|kept| *kept == *node);
-        (number, read_mode)
-    }
-
-    /// Notes the thread that has opened a handle. 0 stands for one in another container.
-    fn note_caller(&self, number: u64, thread: u32) {
-        let Ok(handle) = self.open_files.handles.get(number) else { return };
-        if let Content::Append(file) = &handle.content {
-            file.note_caller(thread);
-        }
-        self.names.tails.note_opener(number, &handle.node, thread);
+        let handle = self.open_files.handles.add_sharing(handle);
+        self.contents.forget(|kept| *kept == *handle.node);
+        handle
     }
 
     /// Closes a handle.
     pub fn release(&self, number: u64) {
         let Some(handle) = self.open_files.handles.remove(number) else { return };
         // A program that keeps looking up a tail while it has it open would otherwise never let it move up.
-        if let Some(opener) = self.names.tails.opener(number, &handle.node) {
-            self.names.reservations.end(opener, &handle.node);
+        if handle.opener.thread.is_known() && tails::is_tail(&handle.node) {
+            self.names.reservations.end(handle.opener.thread, &handle.node);
         }
-        self.names.tails.released(number, &handle.node);
+        self.names.tails.released(&handle.node);
         if let (Content::Append(file), Some(writing)) = (&handle.content, self.writing.get()) {
             writing.finish(file, &handle.counts);
         }
         self.release_log_end(handle.ino);
-        self.open_files.cut_copies.released(number);
-        self.open_files.openers.released(number);
-        self.open_files.name_followers.released(number);
+        self.open_files.name_followers.released(&handle);
         self.open_files.growing.released(handle.ino);
         self.names.inodes.released(handle.ino);
         self.open_files.reported_sizes.released(handle.ino, number, || self.names.inodes.opens(handle.ino));
@@ -260,11 +248,10 @@ impl Fs {
     ///
     /// # Errors
     /// If the source can't be read.
-    pub fn read(&self, handle: u64, at: u64, len: usize, is_wanted: IsWanted<'_>) -> Result<Read, FsError> {
-        let number = handle;
-        let handle = self.handle_to_read(number, at)?;
-        let waiting = self.waiting(is_wanted);
-        let _allowance = self.allowance_of_read(&waiting.call, &handle, at);
+    pub fn read(&self, handle: u64, at: u64, len: usize, caller: &Caller) -> Result<Read, FsError> {
+        let handle = self.handle_to_read(handle, at)?;
+        let waiting = self.waiting(caller);
+        let _entered = self.allowance_of_read(&waiting.call, caller, &handle, at);
         waiting.before_read(&handle, at)?;
         let out = match &handle.content {
             Content::Follow(file) => {
@@ -273,11 +260,9 @@ impl Fs {
                     FollowRead::Nothing(seen) => Read::Waits(file.clone(), seen),
                 });
             }
-            content => match self.open_files.name_followers.read(&waiting.call, (number, content), at, len) {
+            _ => match self.open_files.name_followers.read(&waiting.call, &handle, at, len) {
                 // A failed read would end `tail -F`. Its next `fstat` fails instead, and it goes on in a new file.
-                Err(error)
-                    if error.errno() == libc::ESTALE && self.can_resume(&waiting.call, number, &handle) =>
-                {
+                Err(error) if error.is_outdated() && self.can_resume(&waiting.call, &handle) => {
                     return Ok(Read::Bytes(ReplyBytes::default()));
                 }
                 read => read?,
@@ -301,44 +286,50 @@ impl Fs {
             }
         }
         self.not_text.check(&waiting.call, &handle.node, Some(&handle.content), at, out.iter());
-        if let Some(follower) = self.open_files.name_followers.thread_of(number) {
+        if self.open_files.name_followers.is_printed(&handle) {
             let end = at + out.len() as u64;
-            let size = self.open_files.reported_sizes.last_exact(follower, handle.ino).map(|last| last.size);
+            let size = self
+                .open_files
+                .reported_sizes
+                .last_exact(handle.opener.thread, handle.ino)
+                .map(|last| last.size);
             let is_at_place = out.len() < len || size == Some(end) || handle.content.len_to_place(end) == 0;
-            self.open_files.name_followers.note_position(number, &handle, is_at_place.then_some(end));
+            self.open_files.name_followers.note_position(&handle, is_at_place.then_some(end));
         }
         handle.counts.read_bytes.add(out.len() as u64);
         handle.reader.furthest.fetch_max(at + out.len() as u64, Ordering::Relaxed);
         if handle.read_mode == ReadMode::Cached {
             PageCache::of_process().filled_mount(handle.ino, at..at + out.len() as u64);
         }
-        // The file that `tail` gets has other positions than the log.
-        if !out.is_empty() && !self.open_files.end_readers.contains(handle.ino) {
-            let end = at + out.len() as u64;
-            self.open_files.low_estimates.check_read(&waiting.call, &self.contents, &handle.node, end);
-        }
         Ok(Read::Bytes(out))
     }
 
     /// Whether `tail -F` prints from a handle that has to be replaced, and can go on exactly where it is. A program that reads
     /// again instead has to get the error, or it would wait for ever.
-    fn can_resume(&self, call: &Call<'_>, number: u64, handle: &Handle) -> bool {
+    fn can_resume(&self, call: &Call<'_>, handle: &Handle) -> bool {
         let followers = &self.open_files.name_followers;
-        let course = followers
-            .thread_at_first_failure(number)
-            .and_then(|thread| followers.course(&call.anew(), thread, &handle.node));
-        matches!(course, Some(Course::Resumes(_)))
+        followers.note_first_failure(handle)
+            && matches!(
+                followers.course(&call.anew(), handle.opener.thread, &handle.node),
+                Some(Course::Resumes(_))
+            )
     }
 
     /// Lifts `download_limit` for a program that streams, while the result is kept. Some files need the whole log for their first byte.
-    fn allowance_of_read(&self, call: &Call<'_>, handle: &Handle, at: u64) -> Option<Entered> {
+    fn allowance_of_read(
+        &self,
+        call: &Call<'_>,
+        caller: &Caller,
+        handle: &Handle,
+        at: u64,
+    ) -> Option<Entered> {
         let furthest = handle.reader.furthest.load(Ordering::Relaxed);
         if furthest == 0 && (handle.node.is_table() || matches!(handle.content, Content::Suspects(_))) {
             let forecast = || Forecast::of(self, call, &handle.node, Sampling::Anywhere);
-            allowance::expect(|| forecast().map_or(0, |forecast| forecast.rest_stored));
+            caller.expect_download(|| forecast().map_or(0, |forecast| forecast.rest_stored));
             return None;
         }
-        (at <= furthest.saturating_add(NEAR_BYTES)).then(|| Allowance::UNLIMITED.enter())
+        (at <= furthest.saturating_add(NEAR_BYTES)).then(|| caller.clone().with_download_limit(None).enter())
     }
 
     /// Like [`Self::read`], for a program's own read. It fails if the program is about to cut the file at an estimate.
@@ -347,16 +338,16 @@ impl Fs {
         handle: u64,
         at: u64,
         len: usize,
-        is_wanted: IsWanted<'_>,
+        caller: &Caller,
     ) -> Result<Read, FsError> {
-        let read = self.read(handle, at, len, is_wanted)?;
+        let read = self.read(handle, at, len, caller)?;
         if let Read::Bytes(bytes) = &read
-            && self.open_files.cut_copies.watches(handle)
+            && let Ok(handle) = self.open_files.handles.get(handle)
+            && let Some(copy) = handle.opener.copy.get()
         {
             let end = at + bytes.len() as u64;
-            let ino = self.open_files.handles.get(handle)?.ino;
-            let file_end = self.open_files.reported_sizes.is_reported_end(ino, end).then_some(end);
-            self.open_files.cut_copies.note_read(handle, at..end, len, file_end)?;
+            let file_end = self.open_files.reported_sizes.is_reported_end(handle.ino, end).then_some(end);
+            copy.lock().note_read(at..end, len, file_end)?;
         }
         Ok(read)
     }
@@ -377,57 +368,40 @@ impl Fs {
         self.signal.raise();
     }
 
-    /// Answers `stat`. Waits while the size of an open file is measured.
+    /// Answers `stat`, and waits if the program needs an exact size. A program that follows a tail sees the inode number with
+    /// which it has opened the tail.
     ///
     /// # Errors
     /// If the source can't be read.
-    #[cfg(feature = "internals")]
-    pub fn stat_measured(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<Attributes, FsError> {
-        self.stat_for(0, ino, Purpose::Library, is_wanted)
-    }
-
-    /// Like [`Self::stat_measured`], for the thread `caller`. A program that follows a tail sees the inode number with
-    /// which it has opened the tail.
-    pub(crate) fn stat_for(
-        &self,
-        caller: u32,
-        ino: u64,
-        purpose: Purpose,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<Attributes, FsError> {
+    pub fn stat_for(&self, caller: &Caller, ino: u64, purpose: Purpose) -> Result<Attributes, FsError> {
         let call = self.call();
         let node = self.names.inodes.get(ino)?;
-        let _running = self.names.reservations.begin_request(caller, &node);
+        let _running = self.names.reservations.begin_request(caller.thread(), &node);
         let name_followers = &self.open_files.name_followers;
-        let printed_from = name_followers.handle_of(caller, ino);
+        let printed_from = name_followers.handle_of(caller.thread(), ino);
         // After a failed `fstat`, `tail -F` opens the name again. A failed read would end it.
         if printed_from.is_some()
-            && matches!(name_followers.course(&call, caller, &node), Some(Course::Resumes(_)))
+            && matches!(name_followers.course(&call, caller.thread(), &node), Some(Course::Resumes(_)))
         {
-            return Err(FsError::UnknownHandle);
+            return Err(FsError::Renewed);
         }
         let followed = self.followed_tails(&call, caller, ino);
-        let stat = |ino| {
-            exact::stat_or_last(self, &exact::Stat { caller, ino, purpose, followed: &followed, is_wanted })
-        };
+        let stat =
+            |ino| exact::stat_or_last(self, &exact::Stat { caller, ino, purpose, followed: &followed });
         let attributes = match (stat(ino), followed.first()) {
             // See `open_shared`.
-            (Err(error), Some(own)) if error.errno() == libc::ESTALE => stat(*own)?,
+            (Err(error), Some(own)) if error.is_outdated() => stat(*own)?,
             (Err(error), replaced) => {
                 let own = self.followed_in_outage(caller, ino, replaced.copied(), &error);
                 stat(own.filter(|own| *own != ino).ok_or(error)?)?
             }
             (Ok(attributes), _) => attributes,
         };
-        if let Some(number) = printed_from.filter(|_| purpose == Purpose::SeekFromEnd && attributes.is_sized)
+        if let Some(handle) = printed_from.filter(|_| purpose == Purpose::SeekFromEnd && attributes.is_sized)
         {
-            name_followers.note_position(
-                number,
-                &self.open_files.handles.get(number)?,
-                Some(attributes.size),
-            );
+            name_followers.note_position(&self.open_files.handles.get(handle.number)?, Some(attributes.size));
         }
-        if let Some(ino) = self.names.copiers.number_of(caller, &node) {
+        if let Some(ino) = self.names.copiers.number_of(caller.thread(), &node) {
             return Ok(Attributes { ino, lasting: Validity::Changing, ..attributes });
         }
         let usual_number = || self.names.shown_number(followed.first().copied().unwrap_or(ino));
@@ -436,16 +410,11 @@ impl Fs {
 
     /// Returns the size from which `lseek` finds data and holes. `None` for a program that reads as a stream: `grep`
     /// takes a file for binary if it has a hole before the estimate that `grep` was given.
-    pub(crate) fn size_for_holes(
-        &self,
-        caller: u32,
-        ino: u64,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<Option<u64>, FsError> {
+    pub(crate) fn size_for_holes(&self, caller: &Caller, ino: u64) -> Result<Option<u64>, FsError> {
         if SizeNeed::of(caller) == SizeNeed::Streams {
             return Ok(None);
         }
-        Ok(Some(self.stat_for(caller, ino, Purpose::Stat, is_wanted)?.size))
+        Ok(Some(self.stat_for(caller, ino, Purpose::Stat)?.size))
     }
 
     /// Answers `setattr`, which changes nothing.
@@ -519,9 +488,9 @@ impl Fs {
         }
     }
 
-    /// Notes that the thread `caller` reads the names of the topics, so that it may walk through all of them.
-    pub(crate) fn note_root_read(&self, caller: u32) {
-        set_caller(caller);
+    /// Notes that the caller reads the names of the topics, so that it may walk through all of them.
+    pub(crate) fn note_root_read(&self, caller: &Caller) {
+        let _entered = caller.enter();
         self.call().note_visit(Visit::Root);
     }
 
@@ -535,21 +504,16 @@ impl Fs {
     ///
     /// # Errors
     /// If the partition can't be listed.
-    pub fn wait_before_lookup(
-        &self,
-        parent: u64,
-        name: &OsStr,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<(), FsError> {
-        self.waiting(is_wanted).before_lookup(parent, name)
+    pub fn wait_before_lookup(&self, parent: u64, name: &OsStr, caller: &Caller) -> Result<(), FsError> {
+        self.waiting(caller).before_lookup(parent, name)
     }
 
     /// Waits for the index whose keys a directory lists.
     ///
     /// # Errors
     /// If the partition can't be listed.
-    pub fn wait_before_opendir(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<(), FsError> {
-        self.waiting(is_wanted).before_opendir(&*self.names.inodes.get(ino)?)
+    pub fn wait_before_opendir(&self, ino: u64, caller: &Caller) -> Result<(), FsError> {
+        self.waiting(caller).before_opendir(&*self.names.inodes.get(ino)?)
     }
 
     /// Lets `store` raise sizes in the kernel, by storing the last byte of a file in its page cache.
@@ -566,11 +530,18 @@ impl Fs {
         handle: u64,
         at: u64,
         len: usize,
-        is_wanted: IsWanted<'_>,
+        caller: &Caller,
     ) -> Result<Read, FsError> {
         let open = self.handle_to_read(handle, at)?;
-        let read = |at, len, is_wanted: IsWanted<'_>| self.read(handle, at, len, is_wanted);
-        let file = Copied { number: handle, handle: &open, read: &read };
-        self.open_files.reported_sizes.read_for_page_cache(&file, at, len, is_wanted)
+        let read = |at, len, caller: &Caller| self.read(handle, at, len, caller);
+        let file = Copied { handle: &open, caller, read: &read };
+        self.open_files.reported_sizes.read_for_page_cache(&file, at, len)
     }
+}
+
+/// Returns the number of a new handle, and how the kernel has to read it.
+fn opened_as(handle: &Handle) -> (u64, ReadMode) {
+    // The page cache would hide where a copy stops.
+    let read_mode = if handle.opener.copy.get().is_some() { ReadMode::Direct } else { handle.read_mode };
+    (handle.number, read_mode)
 }

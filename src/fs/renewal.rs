@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crate::caller::Caller;
 use crate::fs::attributes::estimates;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
@@ -35,8 +36,8 @@ pub(super) fn forget_outdated(fs: &Fs, call: &Call<'_>, node: &Node) {
     }
 }
 
-/// Keeps [`forget_outdated`] from dropping the records of a file that the thread `caller` is opening.
-pub(super) fn reserve_for_opening(fs: &Fs, call: &Call<'_>, caller: u32, node: &Node) {
+/// Keeps [`forget_outdated`] from dropping the records of a file that the caller is opening.
+pub(super) fn reserve_for_opening(fs: &Fs, call: &Call<'_>, caller: &Caller, node: &Node) {
     let Some(of_topic) = node.topic().map(|topic| call.of_topic(topic)) else { return };
     // A thread that has passed its check doesn't see the reservation, so this waits for it.
     let _no_drop = of_topic.renewal.lock();
@@ -66,7 +67,7 @@ impl Fs {
     /// Looks a path up again for a command, if its node was outdated before the first byte. In a mount, the kernel does that.
     ///
     /// # Errors
-    /// [`FsError::UnknownHandle`] if retention has deleted records that the name stood for.
+    /// [`FsError::Renewed`] if retention has deleted records that the name stood for.
     pub(crate) fn resolve_again(&self, path: &str, outdated: &Node) -> Result<Node, FsError> {
         let offsets = offsets_of(self, &self.call(), outdated);
         let has_lost_offsets = !offsets
@@ -75,7 +76,7 @@ impl Fs {
         // These names mean whatever the log has at the moment.
         let begins_with_log = outdated.is_log() || outdated.is_table() || outdated.period().is_some();
         if has_lost_offsets && !begins_with_log {
-            return Err(FsError::UnknownHandle);
+            return Err(FsError::Renewed);
         }
         let node = self.resolve(path)?;
         if has_lost_offsets {

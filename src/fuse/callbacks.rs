@@ -14,6 +14,7 @@ use fuser::{
     SecurityContext, SetAttr, StatxMask, Whence, WriteFlags, XattrFlags,
 };
 
+use crate::caller::{Caller, ThreadId};
 use crate::fs::attributes::caching::ReadMode;
 use crate::fs::attributes::callers::Purpose;
 use crate::fs::metrics::requests::Operation;
@@ -41,11 +42,7 @@ impl Filesystem for Adapter {
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         if parent == INodeNo::ROOT && ExactSizes::is_secret(name) {
-            return look_up_again(
-                &self.fs,
-                self.exact_sizes.as_ref().and_then(|sizes| sizes.get(name)),
-                reply,
-            );
+            return look_up_again(&self.fs, self.exact_sizes.get(name), reply);
         }
         if let Some(own) = self.fs.own_append_inode(parent.0, name) {
             count_request(Operation::Lookup);
@@ -53,10 +50,10 @@ impl Filesystem for Adapter {
         }
         let (name, answer) =
             (Arc::<OsStr>::from(name), self.running.begin(request, Operation::Lookup, reply));
-        let (fs, deferred, caller) = (self.fs.clone(), name.clone(), request.pid());
+        let (fs, deferred) = (self.fs.clone(), name.clone());
         answer.set_substitute(move |reply| defer_look_up(&fs, parent.0, &deferred, reply));
-        self.serve_begun(caller, Operation::Lookup, parent, answer, move |fs, answer| {
-            look_up(fs, caller, parent.0, &name, &answer);
+        self.serve_begun(Operation::Lookup, parent, answer, move |fs, answer| {
+            look_up(fs, parent.0, &name, &answer);
         });
     }
 
@@ -67,10 +64,9 @@ impl Filesystem for Adapter {
 
     fn getattr(&self, request: &Request, ino: INodeNo, handle: Option<FileHandle>, reply: ReplyAttr) {
         let purpose = if handle.is_some() { Purpose::SeekFromEnd } else { Purpose::Stat };
-        let caller = request.pid();
         let exact_sizes = self.exact_sizes.clone();
         self.serve(request, Operation::Getattr, ino, reply, move |fs, answer| {
-            get_attributes(fs, exact_sizes, caller, ino.0, purpose, answer);
+            get_attributes(fs, exact_sizes, ino.0, purpose, answer);
         });
     }
 
@@ -102,10 +98,10 @@ impl Filesystem for Adapter {
         if flags.0 & (libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC) != 0 && !self.is_append(ino.0) {
             return reply.error(count_refusal(Operation::Open, Errno::EACCES));
         }
-        let (backing, caller) = (self.backing.clone(), request.pid());
+        let backing = self.backing.clone();
         self.serve(request, Operation::Open, ino, reply, move |fs, answer| {
             let opened = call("open", ino.0, || {
-                let (handle, read_mode) = fs.open_for(caller, ino.0, &|| answer.is_wanted())?;
+                let (handle, read_mode) = fs.open_for(&answer.caller, ino.0)?;
                 Ok((handle, read_mode, fs.open_files.source_file(handle)))
             });
             match (opened, answer.take()) {
@@ -115,9 +111,7 @@ impl Filesystem for Adapter {
                 (Ok((handle, read_mode, None)), Some(reply)) => {
                     let mut flags = open_flags(read_mode);
                     // Only these files have something to do, or to report, when a descriptor is closed.
-                    let flushes = fs.is_append(ino.0)
-                        || fs.open_files.openers.watches(handle)
-                        || fs.open_files.cut_copies.watches(handle);
+                    let flushes = fs.is_append(ino.0) || fs.open_files.needs_close(handle);
                     flags.set(FopenFlags::FOPEN_NOFLUSH, !flushes);
                     reply.opened(FileHandle(handle), flags);
                 }
@@ -150,7 +144,7 @@ impl Filesystem for Adapter {
             }
             let read = if lock_owner.is_some() { Fs::read_for_program } else { Fs::read_for_page_cache };
             let turn = followed.as_deref().map(FollowFile::take_turn);
-            match (call("read", ino.0, || read(fs, handle.0, offset, size, &|| answer.is_wanted())), turn) {
+            match (call("read", ino.0, || read(fs, handle.0, offset, size, &answer.caller)), turn) {
                 (Ok(Read::Bytes(bytes)), Some(turn)) => deliver(fs, turn, &answer, &bytes),
                 (Ok(Read::Bytes(bytes)), None) => {
                     answer.send(Ok(&bytes), reply_bytes);
@@ -183,8 +177,9 @@ impl Filesystem for Adapter {
         let (is_durable, at) =
             (flags.0 & libc::O_DSYNC != 0, (flags.0 & libc::O_APPEND == 0).then_some(offset));
         let write = move |fs: &Fs, answer: &Answer<ReplyWrite>, data: &[u8]| {
+            let _entered = answer.caller.enter();
             let written = call("write", ino.0, || {
-                let written = fs.write_at(handle.0, at, data, &|| answer.is_wanted())?;
+                let written = fs.write_at(handle.0, at, data, &answer.caller)?;
                 if is_durable {
                     fs.sync_written(handle.0)?;
                 }
@@ -198,7 +193,7 @@ impl Filesystem for Adapter {
             }
         };
         count_request(Operation::Write);
-        self.fs.expect_write(handle.0, request.pid());
+        self.fs.expect_write(handle.0, ThreadId(request.pid()));
         let answer = self.running.begin(request, Operation::Write, reply);
         if let Some(_busy) = self.threads.take() {
             return write(&self.fs, &answer, data);
@@ -234,7 +229,7 @@ impl Filesystem for Adapter {
         let name = name.to_owned();
         self.serve(request, Operation::Mkdir, parent, reply, move |fs, answer| {
             match call("mkdir", parent.0, || fs.make_directory(parent.0, &name, mode.bits().into())) {
-                Ok(()) => look_up(fs, 0, parent.0, &name, &answer),
+                Ok(()) => look_up(fs, parent.0, &name, &answer),
                 Err(errno) => answer.error(errno),
             }
         });
@@ -338,22 +333,21 @@ impl Filesystem for Adapter {
         let file = self.fs.names.shown_number(ino.0);
         self.locks
             .release_if(|lock| (lock.file, lock.owner, lock.family) == (file, owner.0, LockFamily::Fcntl));
+        let thread = ThreadId(request.pid());
         // Kernels before 5.16 send this for every file. Closing the others must not wait for a thread.
         if !self.is_append(ino.0) {
             count_request(Operation::Flush);
-            self.fs.open_files.openers.closed(request.pid(), handle.0);
-            return match call("flush", ino.0, || self.fs.open_files.cut_copies.check_closed(handle.0)) {
+            return match call("flush", ino.0, || self.fs.open_files.close(thread, handle.0)) {
                 Ok(()) => reply.ok(),
                 Err(errno) => reply.error(errno),
             };
         }
-        let caller = request.pid();
-        let Some(life) = self.fs.note_close(handle.0, caller) else {
+        let Some(life) = self.fs.note_close(handle.0, thread) else {
             count_request(Operation::Flush);
             return reply.ok();
         };
         self.serve(request, Operation::Flush, ino, reply, move |fs, answer| {
-            answer.send(call("flush", ino.0, || fs.check_at_close(handle.0, caller, life)), reply_done);
+            answer.send(call("flush", ino.0, || fs.check_at_close(handle.0, thread, life)), reply_done);
         });
     }
 
@@ -428,11 +422,11 @@ impl Filesystem for Adapter {
     fn opendir(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         self.serve(request, Operation::Opendir, ino, reply, move |fs, answer| {
             let opened = call("opendir", ino.0, || {
-                fs.wait_before_opendir(ino.0, &|| answer.is_wanted())?;
-                fs.open_node(ino.0)
+                fs.wait_before_opendir(ino.0, &answer.caller)?;
+                Ok(fs.open_node(&answer.caller, ino.0)?.number)
             });
             match opened {
-                Ok((handle, _)) => match answer.take() {
+                Ok(handle) => match answer.take() {
                     Some(reply) => reply.opened(FileHandle(handle), FopenFlags::empty()),
                     None => fs.release(handle),
                 },
@@ -444,7 +438,7 @@ impl Filesystem for Adapter {
     fn readdir(&self, by: &Request, ino: INodeNo, open: FileHandle, offset: u64, mut reply: ReplyDirectory) {
         count_request(Operation::Readdir);
         if ino == INodeNo::ROOT && offset == 0 {
-            self.fs.note_root_read(by.pid());
+            self.fs.note_root_read(&Caller::new(ThreadId(by.pid())));
         }
         let add = |cookie: u64, entry: &Entry| {
             let kind = if entry.is_dir { FileType::Directory } else { FileType::RegularFile };
@@ -511,9 +505,8 @@ impl Filesystem for Adapter {
         whence: Whence,
         reply: ReplyLseek,
     ) {
-        let caller = request.pid();
         self.serve(request, Operation::Lseek, ino, reply, move |fs, answer| {
-            let size = call("lseek", ino.0, || fs.size_for_holes(caller, ino.0, &|| answer.is_wanted()));
+            let size = call("lseek", ino.0, || fs.size_for_holes(&answer.caller, ino.0));
             answer.send(size, |reply, size| reply_seek(reply, size, at, whence));
         });
     }

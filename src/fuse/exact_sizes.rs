@@ -9,7 +9,7 @@ use std::ffi::{OsStr, OsString};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use fuser::ReplyAttr;
 use parking_lot::Mutex;
@@ -34,11 +34,10 @@ pub(super) struct ExactSizes {
     names: Mutex<HashMap<OsString, Attributes>>,
 }
 
-/// Replies to a GETATTR of the thread `caller`.
+/// Replies to a GETATTR.
 pub(super) fn get_attributes(
     fs: &Arc<Fs>,
-    exact_sizes: Option<Arc<ExactSizes>>,
-    caller: u32,
+    exact_sizes: Arc<ExactSizes>,
     ino: u64,
     purpose: Purpose,
     answer: Answer<ReplyAttr>,
@@ -46,25 +45,14 @@ pub(super) fn get_attributes(
     if purpose == Purpose::SeekFromEnd {
         fs.note_seek_from_end(ino);
     }
-    let found = call("getattr", ino, || fs.stat_for(caller, ino, purpose, &|| answer.is_wanted()));
-    match (found.map(|found| blocks::shown_to(caller, found)), exact_sizes) {
-        (Ok(found), Some(sizes)) if found.is_sized && fs.may_use_guess(caller, ino, purpose) => {
-            sizes.answer(fs.clone(), ino, purpose, found, answer);
+    let caller = &answer.caller;
+    let found = call("getattr", ino, || fs.stat_for(caller, ino, purpose));
+    match found.map(|found| blocks::shown_to(caller, found)) {
+        Ok(found) if found.is_sized && fs.may_use_guess(caller, ino, purpose) => {
+            exact_sizes.answer(fs.clone(), ino, purpose, found, answer);
         }
-        (found, None) if purpose == Purpose::SeekFromEnd && fs.may_use_guess(caller, ino, purpose) => {
-            warn_of_unknown_mountpoint();
-            answer.send(found, reply_attributes);
-        }
-        (found, _) => answer.send(found, reply_attributes),
+        found => answer.send(found, reply_attributes),
     }
-}
-
-/// A Rust program that mounts an `Adapter` by itself doesn't tell it the mountpoint.
-fn warn_of_unknown_mountpoint() {
-    static WARNING: Once = Once::new();
-    WARNING.call_once(|| {
-        tracing::warn!("in this mount, the first seek to the end of a file may return an estimate; `topicfs mount` avoids that");
-    });
 }
 
 impl ExactSizes {

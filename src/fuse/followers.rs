@@ -59,7 +59,7 @@ impl Follower {
     /// Whether to handle this follower now: there may be new records, or the caller was killed.
     fn is_ready(&self) -> bool {
         self.file.has_changed(self.changes)
-            || matches!(&self.request, FollowRequest::Read { answer, .. } if !answer.is_wanted())
+            || matches!(&self.request, FollowRequest::Read { answer, .. } if !answer.caller.is_waiting())
     }
 }
 
@@ -146,7 +146,7 @@ impl Shared {
     fn answer(&self, follower: Follower) -> Option<Follower> {
         let Follower { request, file, .. } = &follower;
         match request {
-            FollowRequest::Read { answer, .. } if !answer.is_wanted() => {}
+            FollowRequest::Read { answer, .. } if !answer.caller.is_waiting() => {}
             FollowRequest::Read { answer, len, .. } => {
                 let turn = file.take_turn();
                 match call("read", 0, || self.fs.read_follow(file, *len)) {

@@ -59,7 +59,7 @@ impl Locks {
 impl LockState {
     /// Answers the requests that need not wait any more, in their order.
     fn grant(&mut self) {
-        self.waiting.retain(|(_, answer)| answer.is_wanted());
+        self.waiting.retain(|(_, answer)| answer.caller.is_waiting());
         while let Some(index) =
             self.waiting.iter().position(|(wanted, _)| self.table.conflict(wanted).is_none())
         {
@@ -74,7 +74,7 @@ impl LockState {
     /// Whether the owner in the way waits for the one that asks, also through others. Linux checks that only for fcntl(2).
     fn is_deadlock(&self, wanted: &Lock) -> bool {
         let awaited_by = |held: &Lock| {
-            let mut waiting = self.waiting.iter().filter(|(_, answer)| answer.is_wanted());
+            let mut waiting = self.waiting.iter().filter(|(_, answer)| answer.caller.is_waiting());
             let (other, _) =
                 waiting.find(|(other, _)| other.owner == held.owner && other.family == held.family)?;
             self.table.conflict(other)

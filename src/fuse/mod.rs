@@ -38,8 +38,6 @@ use fuser::{Errno, FileHandle, INodeNo, LockOwner, LockType, ReplyEmpty, Request
 use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::locks::{Lock, LockFamily};
-use crate::log::source::live::set_caller;
-use crate::threads::allowance::Allowance;
 use backing::Backing;
 use calls::{call, count_refusal, count_request, guard};
 use exact_sizes::ExactSizes;
@@ -63,13 +61,13 @@ pub(crate) struct Adapter {
     threads: Arc<Threads>,
     followers: Arc<Followers>,
     backing: Arc<Backing>,
-    exact_sizes: Option<Arc<ExactSizes>>,
+    exact_sizes: Arc<ExactSizes>,
     locks: Locks,
 }
 
 impl Adapter {
     /// Creates an adapter for `fs`, and starts to close its idle files.
-    pub(crate) fn new(fs: Arc<Fs>) -> Self {
+    pub(crate) fn new(fs: Arc<Fs>, mountpoint: &Path) -> Self {
         fs.close_idle_files();
         let notified_fs = fs.clone();
         let threads = Arc::new(Threads::new(request_threads(), move |source| {
@@ -80,15 +78,10 @@ impl Adapter {
             followers: Arc::new(Followers::new(fs.clone(), threads.clone())),
             threads,
             backing: Arc::default(),
-            exact_sizes: None,
+            exact_sizes: Arc::new(ExactSizes::new(mountpoint.to_owned())),
             locks: Locks::default(),
             fs,
         }
-    }
-
-    /// Tells the adapter where it will be mounted. Only then can it correct the kernel's sizes.
-    pub(crate) fn mounted_on(self, mountpoint: &Path) -> Self {
-        Self { exact_sizes: Some(Arc::new(ExactSizes::new(mountpoint.to_owned()))), ..self }
     }
 
     /// Serves a request that may access the source, on this thread or on a spare one.
@@ -100,22 +93,21 @@ impl Adapter {
         reply: R,
         work: impl FnOnce(&Arc<Fs>, Answer<R>) + Send + 'static,
     ) {
-        self.serve_begun(request.pid(), operation, ino, self.running.begin(request, operation, reply), work);
+        self.serve_begun(operation, ino, self.running.begin(request, operation, reply), work);
     }
 
     fn serve_begun<R: Reply>(
         &self,
-        caller: u32,
         operation: Operation,
         ino: INodeNo,
         answer: Answer<R>,
         work: impl FnOnce(&Arc<Fs>, Answer<R>) + Send + 'static,
     ) {
         count_request(operation);
-        let work = move |fs: &Arc<Fs>, answer: Answer<R>| {
-            set_caller(caller);
-            let _allowance = Allowance::new(fs.options.reading.download_limit, answer.caller()).enter();
-            if finish_look_up(fs, caller, operation, ino.0, &answer) {
+        let work = move |fs: &Arc<Fs>, mut answer: Answer<R>| {
+            answer.caller = answer.caller.clone().with_download_limit(fs.options.reading.download_limit);
+            let _entered = answer.caller.enter();
+            if finish_look_up(fs, operation, ino.0, &answer) {
                 work(fs, answer);
             }
         };

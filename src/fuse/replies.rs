@@ -19,16 +19,17 @@ use crate::view::caches::reply_bytes::ReplyBytes;
 
 /// Replies to a look-up. The kernel counts successful look-ups, so a result that can't be delivered is
 /// forgotten again.
-pub(super) fn look_up(fs: &Fs, caller: u32, parent: u64, name: &OsStr, answer: &Answer<ReplyEntry>) {
+pub(super) fn look_up(fs: &Fs, parent: u64, name: &OsStr, answer: &Answer<ReplyEntry>) {
+    let caller = &answer.caller;
     let found = call("lookup", parent, || {
         // Without a caller the work is skipped, since it may wait for a dead source or build an index.
-        if answer.is_wanted() {
+        if caller.is_waiting() {
             fs.refresh_before_lookup(caller, parent, name);
-            fs.wait_before_lookup(parent, name, &|| answer.is_wanted())?;
+            fs.wait_before_lookup(parent, name, caller)?;
         }
-        let found = answer.is_wanted().then(|| fs.lookup_for(caller, parent, name));
+        let found = caller.is_waiting().then(|| fs.lookup(caller, parent, name));
         // A look-up stops its download with an error if the calling program has exited. The mount doesn't report that error.
-        found.filter(|found| found.is_ok() || answer.is_wanted()).transpose()
+        found.filter(|found| found.is_ok() || caller.is_waiting()).transpose()
     });
     match (found, answer.take()) {
         (Ok(Some((found, name_ttl))), Some(reply)) => {
@@ -57,18 +58,11 @@ pub(super) fn defer_look_up(fs: &Fs, parent: u64, name: &OsStr, reply: ReplyEntr
 }
 
 /// Finds the node of an inode, if it is a provisional one. Returns whether the request can be served, and otherwise answers it.
-pub(super) fn finish_look_up(
-    fs: &Fs,
-    caller: u32,
-    operation: Operation,
-    ino: u64,
-    answer: &Answer<impl Reply>,
-) -> bool {
-    let finished =
-        call(operation.name(), ino, || match fs.finish_lookup(caller, ino, &|| answer.is_wanted()) {
-            Err(_) if !answer.is_wanted() => Ok(false),
-            finished => finished.map(|()| true),
-        });
+pub(super) fn finish_look_up(fs: &Fs, operation: Operation, ino: u64, answer: &Answer<impl Reply>) -> bool {
+    let finished = call(operation.name(), ino, || match fs.finish_lookup(&answer.caller, ino) {
+        Err(_) if !answer.caller.is_waiting() => Ok(false),
+        finished => finished.map(|()| true),
+    });
     finished.inspect_err(|errno| answer.error(*errno)).unwrap_or(false)
 }
 

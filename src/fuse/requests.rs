@@ -21,8 +21,8 @@ use fuser::{
 use parking_lot::Mutex;
 
 use super::calls::count_error;
+use crate::caller::{AwaitedReply, Caller, ThreadId};
 use crate::fs::metrics::requests::Operation;
-use crate::threads::allowance::Caller;
 
 /// How often to check the signals of interrupted callers. The kernel only reports the first signal of a
 /// caller, which may be harmless, so later ones must be polled.
@@ -30,8 +30,8 @@ use crate::threads::allowance::Caller;
 /// This is also the time that a request has to finish normally. A working source is faster, and programs
 /// don't expect `EINTR` when they read a file.
 const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(30);
-/// After this time any signal ends the request of a caller in another container. Its thread id is unknown, so
-/// its signals can't be checked.
+/// After this time any signal ends the request of a caller whose signals can't be checked. It is in another
+/// container, or hidden by `hidepid`.
 const UNKNOWN_CALLER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// After this time a request gets its substitute answer.
@@ -87,8 +87,7 @@ struct Table {
 struct RunningRequest {
     reply: Arc<dyn FailReply>,
     operation: Operation,
-    /// The caller's thread id. 0 if the caller is in a container whose processes we can't see.
-    caller: u32,
+    thread: ThreadId,
     interrupted: Option<Instant>,
     /// When the request gets its substitute answer, if it has one.
     due: Option<Instant>,
@@ -130,8 +129,8 @@ impl<R: Reply> FailReply for PendingReply<R> {
     }
 }
 
-impl<R: Reply> Caller for PendingReply<R> {
-    fn is_waiting(&self) -> bool {
+impl<R: Reply> AwaitedReply for PendingReply<R> {
+    fn is_awaited(&self) -> bool {
         self.reply.lock().is_some()
     }
 }
@@ -146,6 +145,7 @@ impl<R> fmt::Debug for PendingReply<R> {
 /// answer is `EIO`.
 #[derive(Debug)]
 pub(super) struct Answer<R: Reply> {
+    pub(super) caller: Caller,
     pending: Arc<PendingReply<R>>,
     request: RequestId,
     requests: Requests,
@@ -198,15 +198,6 @@ impl<R: Reply> Answer<R> {
             table.is_timed = timer.is_ok();
         }
     }
-
-    /// Whether the caller still waits for the reply.
-    pub(super) fn is_wanted(&self) -> bool {
-        self.pending.is_waiting()
-    }
-
-    pub(super) fn caller(&self) -> Arc<dyn Caller> {
-        self.pending.clone()
-    }
 }
 
 impl<R: Reply> Drop for Answer<R> {
@@ -224,17 +215,19 @@ impl Requests {
             reply: Mutex::new(Some(reply)),
             substitute: Mutex::default(),
         });
-        let (id, caller) = (request.request_id(), request.pid());
+        let id = request.request_id();
+        let thread = ThreadId(request.pid());
+        let caller = Caller::new(thread).awaiting(pending.clone());
         let served = RunningRequest {
             reply: pending.clone(),
             operation,
-            caller,
+            thread,
             interrupted: None,
             due: None,
             ends_by_any_signal: false,
         };
         self.0.lock().served.insert(id, served);
-        Answer { pending, request: id, requests: self.clone() }
+        Answer { caller, pending, request: id, requests: self.clone() }
     }
 
     /// Must be called when the caller of a request has got a signal.
@@ -265,7 +258,7 @@ fn watch(requests: &Weak<Mutex<Table>>) {
             let mut table = requests.lock();
             let interrupted = table.served.iter().filter_map(|(id, served)| {
                 let since = served.interrupted?;
-                Some((*id, served.caller, served.operation, since))
+                Some((*id, served.thread, served.operation, since))
             });
             let interrupted: Vec<_> = interrupted.collect();
             if interrupted.is_empty() {
@@ -274,10 +267,10 @@ fn watch(requests: &Weak<Mutex<Table>>) {
             }
             interrupted
         };
-        for (id, caller, operation, since) in interrupted {
-            let is_ended = match caller {
-                0 => since.elapsed() >= UNKNOWN_CALLER_TIMEOUT,
-                thread => has_pending_signal(thread, deadly_signals(operation)),
+        for (id, thread, operation, since) in interrupted {
+            let is_ended = match thread.pending_signals() {
+                Some(pending) => pending & deadly_signals(operation) != 0,
+                None => since.elapsed() >= UNKNOWN_CALLER_TIMEOUT,
             };
             if is_ended {
                 let reply = requests.lock().served.get(&id).map(|served| served.reply.clone());
@@ -325,29 +318,5 @@ const fn deadly_signals(operation: Operation) -> u64 {
             SIGKILL
         }
         _ => SIGHUP | SIGINT | SIGQUIT | SIGKILL | SIGTERM,
-    }
-}
-
-/// Whether a thread has one of the `deadly` signals pending, neither blocked nor ignored. Also true if the
-/// thread no longer exists.
-fn has_pending_signal(thread: u32, deadly: u64) -> bool {
-    let Ok(status) = std::fs::read_to_string(format!("/proc/{thread}/status")) else { return true };
-    let mask = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name));
-        line.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
-    };
-    let pending = mask("SigPnd:") | mask("ShdPnd:");
-    pending & deadly & !(mask("SigBlk:") | mask("SigIgn:")) != 0
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_threads_without_deadly_signals_continue() {
-        let deadly = deadly_signals(Operation::Read);
-        assert!(!has_pending_signal(std::process::id(), deadly));
-        assert!(has_pending_signal(u32::MAX, deadly));
     }
 }

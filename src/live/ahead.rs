@@ -130,9 +130,7 @@ impl Shared {
             }
             match (state.list_run_at(from), state.offsets()) {
                 (Some(run), _) => {
-                    return run
-                        .count_download()
-                        .map_err(|error| Failure::new(error.kind(), &error.to_string()));
+                    return Ok(run.count_download()?);
                 }
                 (None, readable) if from < readable.start => return Err(Failure::gone()),
                 (None, readable) if from >= readable.end => {

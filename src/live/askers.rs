@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::log::source::live::ProgramRequest;
+use crate::caller::{Caller, ThreadId};
 use crate::units::PartitionId;
 
 /// A program that has paused for this long counts as a new one.
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 /// The programs that have recently asked about one topic, by the id of their thread.
 #[derive(Debug, Default)]
-pub(super) struct Askers(Mutex<HashMap<u32, Asker>>);
+pub(super) struct Askers(Mutex<HashMap<ThreadId, Asker>>);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Asker {
@@ -27,21 +27,22 @@ pub(super) struct Asker {
 }
 
 impl Askers {
-    /// Notes a question about a partition. Programs that the mount can't see are new at each request.
-    pub(super) fn note(&self, request: ProgramRequest, partition: PartitionId) -> Asker {
+    /// Notes a question about a partition. Programs that the mount can't see are new at each request. `None` without a mount.
+    pub(super) fn note(&self, caller: &Caller, partition: PartitionId) -> Option<Asker> {
+        let began = caller.began()?;
         let now = Instant::now();
-        let new = Asker { since: request.began, first_partition: partition, last_question: now };
-        if request.caller == 0 {
-            return new;
+        let new = Asker { since: began, first_partition: partition, last_question: now };
+        if !caller.thread().is_known() {
+            return Some(new);
         }
         let mut askers = self.0.lock();
-        let is_active = |asker: &Asker| request.began.saturating_duration_since(asker.last_question) < PAUSE;
-        if let Some(known) = askers.get_mut(&request.caller).filter(|known| is_active(known)) {
+        let is_active = |asker: &Asker| began.saturating_duration_since(asker.last_question) < PAUSE;
+        if let Some(known) = askers.get_mut(&caller.thread()).filter(|known| is_active(known)) {
             known.last_question = now;
-            return *known;
+            return Some(*known);
         }
         askers.retain(|_, asker| is_active(asker));
-        askers.insert(request.caller, new);
-        new
+        askers.insert(caller.thread(), new);
+        Some(new)
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::caller::Stopped;
 use crate::client::{ClientError, ErrorCode, ErrorKind};
 use crate::log::LogError;
 use crate::net::retry;
@@ -17,12 +18,14 @@ pub(super) struct Failure {
     pub(super) cause: Arc<str>,
     /// Whether a broker has answered, so that its other partitions may be fine.
     pub(super) is_of_partition: bool,
+    /// Set if the reader's own request has ended the work.
+    pub(super) stopped: Option<Stopped>,
 }
 
 impl Failure {
     /// Creates the error of a partition whose broker answers.
     pub(super) fn new(kind: io::ErrorKind, cause: &str) -> Self {
-        Self { kind, cause: cause.into(), is_of_partition: true }
+        Self { kind, cause: cause.into(), is_of_partition: true, stopped: None }
     }
 
     pub(super) fn gone() -> Self {
@@ -53,13 +56,19 @@ impl From<&ClientError> for Failure {
             _ if error.is_passing() => io::ErrorKind::TimedOut,
             _ => io::ErrorKind::Other,
         };
-        Self { kind, cause: error.to_string().into(), is_of_partition: error.code().is_some() }
+        Self { is_of_partition: error.code().is_some(), ..Self::new(kind, &error.to_string()) }
+    }
+}
+
+impl From<Stopped> for Failure {
+    fn from(stopped: Stopped) -> Self {
+        Self { stopped: Some(stopped), ..Self::new(io::ErrorKind::Other, &stopped.to_string()) }
     }
 }
 
 impl From<Failure> for io::Error {
     fn from(failure: Failure) -> Self {
-        Self::new(failure.kind, failure.cause.to_string())
+        failure.stopped.map_or_else(|| Self::new(failure.kind, failure.cause.to_string()), Self::from)
     }
 }
 

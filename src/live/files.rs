@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use bytes::Bytes;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use crate::caller::Caller;
 use crate::client::FetchOptions;
 use crate::live::check::{Expected, check, fingerprint};
 use crate::live::failures::Failure;
@@ -19,7 +20,6 @@ use crate::live::shared::Shared;
 use crate::log::source::{FileState, OpenFile, SegmentId};
 use crate::net::retry::Pauses;
 use crate::storage::files::ReadAt;
-use crate::threads::allowance;
 use crate::units::{Offset, Timestamp};
 
 /// Returns the state of a file whose newest record has this time.
@@ -44,7 +44,7 @@ impl OpenRun {
         if self.run.read(&self.shared.cache, buffer, position)? {
             return Ok(());
         }
-        allowance::spend(self.run.extent().len)?;
+        Caller::current().count_download(self.run.extent().len)?;
         let bytes =
             self.same_batches(self.run.extent()).inspect_err(|failure| self.partition.note_failure(failure));
         let bytes = Bytes::from(bytes?);

@@ -82,6 +82,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use crate::caller::{Caller, Freshness};
 use crate::client::{Cluster, ErrorKind, Settings};
 use crate::format::batch::Limits;
 use crate::format::names::FileType;
@@ -92,7 +93,7 @@ use crate::live::partition::{Bounds, ClusterPartition, Listed};
 use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::log::LogError;
-use crate::log::source::live::{Freshness, LiveSource};
+use crate::log::source::live::LiveSource;
 use crate::log::source::spec::not_a_source;
 use crate::log::source::{
     Bound, FileState, KnownBound, OpenFile, PartitionInfo, PartitionList, ReadCost, SegmentInfo, Source,
@@ -187,7 +188,8 @@ impl Source for ClusterSource {
             self.part(segment).ok_or_else(|| LogError::Stale { path: segment.path.clone() })?;
         Ok(Some(match part {
             Part::Run(run) => {
-                run.count_download().map_err(|error| LogError::io(partition.path(), "fetch", error))?;
+                run.count_download()
+                    .map_err(|cause| LogError::Stopped { path: partition.path().into(), cause })?;
                 Arc::new(OpenRun { shared: self.shared.clone(), partition, run })
             }
             Part::Missing(offsets) => {
@@ -240,7 +242,7 @@ impl Source for ClusterSource {
         if known.is_some() {
             self.look(info, Patience::Full)?;
         }
-        let known = known.filter(|_| Freshness::demanded() != Freshness::Current);
+        let known = known.filter(|_| Caller::current().freshness() != Freshness::Current);
         let patience = if known.is_some() { Patience::Short } else { Patience::Full };
         match self.shared.ask(&partition, Question::Stable, patience) {
             Ok(answer) => Ok(answer.map(|(stable, _)| stable)),

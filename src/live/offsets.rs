@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 
+use crate::caller::{Caller, Freshness};
 use crate::client::{At, BrokerId, ClientError};
 use crate::live::answers::{Age, KEPT_TIMES, Need, Question};
 use crate::live::failures::Failure;
@@ -19,7 +20,7 @@ use crate::live::queues::Work;
 use crate::live::shared::Shared;
 use crate::live::walks::{Reach, Walk};
 use crate::log::source::TimeAnswer;
-use crate::log::source::live::{Detail, Freshness, caller, request};
+use crate::log::source::live::Detail;
 use crate::net::retry;
 use crate::units::{Offset, Timestamp};
 
@@ -94,9 +95,9 @@ impl Shared {
 
     /// Like [`Self::need_now`], with the freshness that the current request demands.
     fn need_of_request(&self, partition: &ClusterPartition) -> Need {
-        let demanding = request().filter(|request| request.freshness != Freshness::Loose);
+        let demanding = Some(Caller::current()).filter(|caller| caller.freshness() != Freshness::Loose);
         let asker =
-            demanding.map(|request| partition.topic.askers.note(request, partition.info.name.partition));
+            demanding.and_then(|caller| partition.topic.askers.note(&caller, partition.info.name.partition));
         Need { not_before: asker.and_then(|asker| asker.since.checked_sub(RECENT)), ..self.need_now() }
     }
 
@@ -124,7 +125,7 @@ impl Shared {
         if is_known && (self.is_scan.load(Ordering::Relaxed) || self.reads_once.load(Ordering::Relaxed)) {
             return self.term_of(partition).map(drop).ok_or_else(Failure::gone);
         }
-        let may_be_old = is_known && Freshness::demanded() != Freshness::Current;
+        let may_be_old = is_known && Caller::current().freshness() != Freshness::Current;
         match self.ask(partition, Question::Bounds, if may_be_old { Patience::Short } else { patience }) {
             Err(failure) if may_be_old && failure.kind == std::io::ErrorKind::TimedOut => Ok(()),
             answer => answer.map(drop),
@@ -251,7 +252,7 @@ impl Shared {
     pub(super) fn look_at_all(self: &Arc<Self>, partitions: &[Arc<ClusterPartition>], detail: Detail) {
         let Some(first) = partitions.first() else { return };
         first.topic.note_question(None);
-        request().inspect(|request| _ = first.topic.askers.note(*request, first.info.name.partition));
+        first.topic.askers.note(&Caller::current(), first.info.name.partition);
         let now = self.need_of_request(first);
         let need = Need { since: self.walks.current().map_or(now.since, |walk| walk.began), ..now };
         self.ask_all(partitions.to_vec(), need, None, |state| {
@@ -282,7 +283,7 @@ impl Shared {
         walk: Option<&Walk>,
     ) {
         let name = &partition.info.name;
-        let asker = request().map(|request| partition.topic.askers.note(request, name.partition));
+        let asker = partition.topic.askers.note(&Caller::current(), name.partition);
         let age = partition.state.lock().bounds.map(|old| old.age);
         // Fetches renew the offsets of some partitions at a time. Each such group would take a round trip whenever it expires.
         let has_expired = age.is_some_and(|age| age.fresh_until <= Instant::now());
@@ -475,7 +476,7 @@ fn may_hide_times(state: &State) -> bool {
 
 /// Whether the largest timestamp will be needed too: each look-up in a mount returns it as the time of a file.
 fn needs_file_time(state: &State) -> bool {
-    state.bounds.is_none() && caller() != 0
+    state.bounds.is_none() && Caller::current().thread().is_known()
 }
 
 /// Returns the questions that a listing of `by-time` may ask: each full hour between the first and the newest record. `time` is

@@ -101,6 +101,6 @@ impl Outages {
             }
             (None, _) => "LEADER_NOT_AVAILABLE: the partition has no leader".to_owned(),
         };
-        Failure { kind: io::ErrorKind::TimedOut, cause: cause.into(), is_of_partition: false }
+        Failure { is_of_partition: false, ..Failure::new(io::ErrorKind::TimedOut, &cause) }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use roaring::RoaringTreemap;
 
+use crate::caller::Caller;
 use crate::client::{BrokerId, ClientError, Fetched};
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::live::ahead::MIN_FETCH_BYTES;
@@ -24,7 +25,6 @@ use crate::live::shared::Shared;
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::source::PartitionInfo;
 use crate::log::source::live::Recheck;
-use crate::threads::allowance;
 use crate::threads::progress::{self, Step, Total};
 use crate::units::Offset;
 
@@ -115,9 +115,7 @@ impl Shared {
 
     /// Sends one fetch to each broker.
     fn ask_brokers(self: &Arc<Self>, all: &mut [Doubts]) -> Result<(), Failure> {
-        if allowance::is_abandoned() {
-            return Err(Failure::gone());
-        }
+        Caller::current().check_waiting()?;
         let mut by_broker = BTreeMap::<_, Vec<_>>::new();
         for doubts in all.iter_mut().filter(|one| !one.open.is_empty()) {
             // After an error, this finds the new leader or the new start of the log.
@@ -156,8 +154,7 @@ impl Shared {
         fetched: &Fetched,
         sender: (BrokerId, Need),
     ) -> Result<(), Failure> {
-        allowance::spend(fetched.records.len() as u64)
-            .map_err(|error| Failure::new(error.kind(), &error.to_string()))?;
+        Caller::current().count_download(fetched.records.len() as u64)?;
         let checked = check(&fetched.records, &Expected::within(at.from..ALL_OFFSETS.end, self.limits));
         at.partition.topic.note_batches(&checked);
         let present = offsets_in(fetched.records.get(checked.bytes).unwrap_or_default(), &self.limits);

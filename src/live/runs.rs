@@ -12,12 +12,12 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::caller::{Caller, Stopped};
 use crate::client::BrokerId;
 use crate::format::batch::Header;
 use crate::live::check::{Checked, LastBatch, entries, fingerprint};
 use crate::log::source::live::Lasting;
 use crate::storage::cache::{DiskCache, Entry, Holding};
-use crate::threads::allowance;
 use crate::units::{LeaderEpoch, Offset, Position};
 
 /// The guess for the bytes of one offset, until a batch of the partition was seen.
@@ -136,9 +136,9 @@ impl Run {
     }
 
     /// Counts the download towards the limit of its first reader. Runs are fetched ahead, so the fetch itself belongs to no request.
-    pub(super) fn count_download(&self) -> io::Result<()> {
+    pub(super) fn count_download(&self) -> Result<(), Stopped> {
         if self.is_uncounted.load(Ordering::Relaxed) {
-            allowance::spend(self.extent().len)?;
+            Caller::current().count_download(self.extent().len)?;
             self.is_uncounted.store(false, Ordering::Relaxed);
         }
         Ok(())

@@ -8,6 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::caller::Caller;
 use crate::live::compaction::is_older_than_a_cleaning;
 use crate::live::failures::Failure;
 use crate::live::files::OpenRun;
@@ -16,7 +17,6 @@ use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::log::source::PartitionInfo;
 use crate::storage::cache::Holding;
-use crate::threads::allowance::Allowance;
 use crate::units::Offset;
 
 /// The most that is fetched again for one file. Its reader may want only the first lines.
@@ -40,7 +40,7 @@ impl Shared {
         used_from: &dyn Fn(&PartitionInfo) -> Offset,
     ) -> Result<(), Failure> {
         // Like other prefetching, this doesn't count towards `download_limit`.
-        let _allowance = Allowance::UNLIMITED.enter();
+        let _entered = Caller::current().with_download_limit(None).enter();
         let mut budget = Budget { bytes: MAX_FETCHED_BYTES, held_bytes: HELD_BYTES };
         for (info, offsets) in wants {
             let partition = self.partition(info);

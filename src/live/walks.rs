@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::log::source::live::{Visit, caller};
+use crate::caller::{Caller, ThreadId};
+use crate::log::source::live::Visit;
 
 /// A walk ends after a pause of this length.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -17,7 +18,7 @@ const LONGEST_WALK: Duration = Duration::from_secs(60);
 
 /// The walks that are going on, by caller.
 #[derive(Debug, Default)]
-pub(super) struct Walks(Mutex<HashMap<u32, Progress>>);
+pub(super) struct Walks(Mutex<HashMap<ThreadId, Progress>>);
 
 #[derive(Debug)]
 struct Progress {
@@ -51,7 +52,7 @@ impl Walks {
     pub(super) fn note(&self, visit: Visit<'_>) {
         let (mut walks, now) = (self.0.lock(), Instant::now());
         walks.retain(|_, progress| progress.goes_on());
-        let old = walks.remove(&caller());
+        let old = walks.remove(&Caller::current().thread());
         let (directory, first_reach) = match visit {
             Visit::File => return,
             Visit::Root => (None, Reach::Root),
@@ -64,14 +65,14 @@ impl Walks {
             None => (Walk { began: now, reach: first_reach, is_deep: false }, HashSet::new()),
         };
         listed.extend(directory);
-        walks.insert(caller(), Progress { walk, last: now, listed });
+        walks.insert(Caller::current().thread(), Progress { walk, last: now, listed });
     }
 
     /// Returns the walk of the caller.
     pub(super) fn current(&self) -> Option<Walk> {
         self.0
             .lock()
-            .get(&caller())
+            .get(&Caller::current().thread())
             .filter(|progress| progress.goes_on())
             .map(|progress| progress.walk.clone())
     }
@@ -79,7 +80,7 @@ impl Walks {
     /// Notes that the caller has waited for a broker, which is no pause in its walk.
     pub(super) fn go_on(&self, walk: Option<&Walk>, waited_since: Instant) {
         if walk.is_some()
-            && let Some(progress) = self.0.lock().get_mut(&caller())
+            && let Some(progress) = self.0.lock().get_mut(&Caller::current().thread())
         {
             progress.last += waited_since.elapsed();
         }

@@ -16,6 +16,7 @@
 //! | [`batches`] | reads the batches of a log, past damage |
 //! | [`segment`] | reads one `.log`, with its index as a hint |
 //! | [`problem`] | the kinds of problems that a source can have |
+//! | `retry` | when a read is tried again after a change of the log |
 //! | `gap` | a place at which an answer lacks records |
 //! | [`keys`] | the index by key |
 //! | [`transactions`] | finds the records that `read_committed` hides |
@@ -38,6 +39,7 @@ pub mod partition;
 pub(crate) mod pattern;
 pub mod problem;
 pub(crate) mod quick_summary;
+pub(crate) mod retry;
 pub mod segment;
 pub mod sidecar;
 pub mod source;

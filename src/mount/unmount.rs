@@ -1,6 +1,6 @@
 //! Unmounts file systems, as root or with fusermount3, including busy and dead ones.
 
-use std::fs;
+use crate::caller::ThreadId;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -188,33 +188,21 @@ fn is_open_only_for(point: &Path, kind: impl Fn(&Path) -> bool) -> bool {
     !held.is_empty() && held.iter().all(|path| kind(path))
 }
 
-/// The ids of all processes in `/proc`.
-fn processes() -> impl Iterator<Item = u32> {
-    let all = fs::read_dir("/proc").into_iter().flatten().flatten();
-    all.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+fn processes() -> impl Iterator<Item = ThreadId> {
+    ThreadId::of_all_processes().into_iter().flatten()
 }
 
 /// The names of the processes that use a mount, without the process `this_one`.
 fn holders(point: &Path, this_one: u32) -> Vec<String> {
-    let holding = processes().filter(|pid| *pid != this_one && held(*pid, point).next().is_some());
-    let described = holding.map(|pid| {
-        let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-        format!("{} (pid {pid})", name.trim_end())
-    });
+    let holding = processes().filter(|pid| pid.0 != this_one && held(*pid, point).next().is_some());
+    let described = holding.map(|pid| format!("{} (pid {pid})", pid.name().unwrap_or_default()));
     described.collect()
 }
 
-/// The directories and files of the mount that a process uses. This reads the links in `/proc` without
-/// following them, so a dead or slow mount can't block it.
-fn held(pid: u32, point: &Path) -> impl Iterator<Item = PathBuf> {
-    let process = Path::new("/proc").join(pid.to_string());
-    let links = ["cwd", "root"].into_iter().map(|name| process.join(name));
-    let files = fs::read_dir(process.join("fd")).into_iter().flatten().flatten().map(|entry| entry.path());
-    let links: Vec<PathBuf> = links.chain(files).collect();
-    links
-        .into_iter()
-        .filter_map(|link| fs::read_link(link).ok())
-        .filter(move |target| target.starts_with(point))
+/// The directories and files of the mount that a process uses.
+fn held(pid: ThreadId, point: &Path) -> impl Iterator<Item = PathBuf> {
+    let used = pid.directories().chain(pid.open_files().into_iter().flatten());
+    used.filter(move |target| target.starts_with(point))
 }
 
 #[cfg(test)]
@@ -240,7 +228,7 @@ mod tests {
     #[test]
     fn open_files_keep_a_mount_busy() {
         let directory = tempfile::tempdir().unwrap();
-        let _file = fs::File::create(directory.path().join("f")).unwrap();
+        let _file = std::fs::File::create(directory.path().join("f")).unwrap();
         let point = directory.path().canonicalize().unwrap();
         let (this_one, nobody) = (std::process::id(), 0);
         let all = holders(&point, nobody);

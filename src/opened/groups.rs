@@ -35,8 +35,7 @@ pub(crate) fn names(
     opened: &Opened,
     only: Option<&[u8]>,
 ) -> Result<CoordinatorEntries<Arc<[u8]>>, LookUpError> {
-    let names =
-        opened.coordinators.group_names_for(&opened.source.tree(), only, &stated_partitions(opened))?;
+    let names = opened.coordinators.group_names(&opened.source.tree(), only, &stated_partitions(opened))?;
     names.ok_or(LookUpError::NoGroups)
 }
 

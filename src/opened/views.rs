@@ -56,7 +56,7 @@ impl Views {
         if let Some(known) = topics.get(topic) {
             return known.clone();
         }
-        let of_topic = Arc::new(OfTopic::with_places(options, topic, self.schema_places.clone()));
+        let of_topic = Arc::new(OfTopic::new(options, topic, self.schema_places.clone()));
         topics.insert(topic.into(), of_topic.clone());
         of_topic
     }
@@ -141,7 +141,7 @@ pub struct OfTopic {
 }
 
 impl OfTopic {
-    fn with_places(options: &Options, topic: &str, places: Arc<Places>) -> Self {
+    fn new(options: &Options, topic: &str, places: Arc<Places>) -> Self {
         let (options, formats) = (options.of_topic(topic), options.formats.clone());
         let listed = options.formats_listed.iter();
         let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::mpsc::{SendError, SyncSender, sync_channel};
 
-use crate::config::{Caller, Config};
+use crate::config::{Config, WrittenBy};
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::live::Detail;
@@ -58,7 +58,7 @@ impl Topics {
     pub fn open(source: &str, options: &[&str]) -> Result<Self, Error> {
         let options: Vec<_> = options.iter().map(|option| (*option).to_owned()).collect();
         let (source, config) =
-            Config::load_for(source, None, &options, Caller::Person).map_err(Error::of_config)?;
+            Config::load_for(source, None, &options, WrittenBy::Person).map_err(Error::of_config)?;
         let opened = opening::open(&source, &config).map_err(Error::of_source)?;
         opened.source.begin_scan();
         Ok(Self { opened })

@@ -3,6 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::caller::Stopped;
+use crate::net::s3::Replaced;
+
 /// An error in reading or writing a source's files. Damaged content is not an error, see [`crate::log::batches::scan`].
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -22,12 +25,25 @@ pub enum LogError {
         /// The file.
         path: PathBuf,
     },
-    /// Under `read_committed`, another reader has seen later transactions that ended meanwhile. The caller has to try again with the
-    /// new state.
-    #[error("{}: transactions were committed or aborted during the read; try again", path.display())]
-    TransactionsChanged {
+    /// Another reader has seen a newer state of the log meanwhile, such as transactions that have ended. See `log::retry`.
+    #[error("{}: the log has changed during the read; try again", path.display())]
+    Overtaken {
         /// The file.
         path: PathBuf,
+    },
+    /// Each of many attempts was [overtaken](Self::Overtaken).
+    #[error("{}: the log has changed during each attempt to read it", path.display())]
+    KeepsChanging {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The request of a mount needs no more of the source, or may not download more.
+    #[error("{}: {cause}", path.display())]
+    Stopped {
+        /// The file or the partition.
+        path: PathBuf,
+        /// Which of the two it is.
+        cause: Stopped,
     },
     /// The path can't be used as SOURCE.
     #[error("{}: {reason}", path.display())]
@@ -42,14 +58,12 @@ pub enum LogError {
 impl LogError {
     /// Adds the path and the action to an I/O error. A missing or replaced file becomes [`LogError::Stale`].
     pub fn io(path: &Path, action: &'static str, source: io::Error) -> Self {
-        if source.kind() == io::ErrorKind::NotFound || is_replaced(&source) {
+        if let Some(cause) = Stopped::cause_of(&source) {
+            return Self::Stopped { path: path.to_owned(), cause };
+        }
+        if source.kind() == io::ErrorKind::NotFound || Replaced::cause_of(&source).is_some() {
             return Self::Stale { path: path.to_owned() };
         }
         Self::Io { path: path.to_owned(), action, source }
     }
-}
-
-/// Whether an archive has found that its bytes have changed. The `ESTALE` of NFS has a number, and means that a disk has failed.
-fn is_replaced(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::StaleNetworkFileHandle && error.raw_os_error().is_none()
 }

@@ -1,4 +1,4 @@
-//! Runs work on other threads, and lets threads wait for each other. This layer opens no files, and imports no other layer.
+//! Runs work on other threads, and lets threads wait for each other. This layer opens no files.
 //!
 //! | module | content |
 //! |---|---|
@@ -6,12 +6,10 @@
 //! | `background`, [`side_threads`] | the pool of background threads; waits for work that may hang |
 //! | [`side_by_side`] | processes items on several threads, with results in order |
 //! | [`counter`] | counters for `.topicfs/metrics` |
-//! | `allowance` | limits the downloads of the request that a thread works for |
 //! | `pace` | limits the rate of all threads together |
 //! | `progress` | how far the work of a command is |
 //! | `sys` | the I/O priority, the descriptors and the processor cache of a thread |
 
-pub(crate) mod allowance;
 pub(crate) mod background;
 pub(crate) mod counter;
 pub(crate) mod pace;

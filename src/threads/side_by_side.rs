@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::threads::allowance::Allowance;
+use crate::caller::Caller;
 
 /// The limits of a group of threads.
 #[derive(Debug, Clone, Copy)]
@@ -104,9 +104,9 @@ impl Crew {
         let queue =
             ResultQueue { state: Mutex::new(state), moved: Condvar::new(), most: self.waiting.max(1) };
         let take = Mutex::new(take);
-        let allowance = Allowance::of_thread();
+        let caller = Caller::current();
         let work = || {
-            let _allowance = allowance.enter();
+            let _entered = caller.enter();
             let _end_on_panic = EndOnPanic(&queue);
             let mut own = new();
             let take_next = |own: &mut W| {

@@ -2,6 +2,7 @@
 
 use crate::log::LogError;
 use crate::log::gap::Gap;
+use crate::log::retry::{Change, Changed};
 use crate::log::segment::Segment;
 use crate::units::Offset;
 
@@ -22,6 +23,22 @@ pub enum ViewError {
     /// The source lacks records, and the user has asked for an error in this case.
     #[error("records may be missing, and on_damage is error: {0}")]
     Incomplete(Box<Gap>),
+}
+
+impl Changed for ViewError {
+    fn change(&self) -> Option<Change> {
+        match self {
+            Self::Log(error) => error.change(),
+            Self::Damaged { .. } | Self::Incomplete(_) => None,
+        }
+    }
+
+    fn given_up(self) -> Self {
+        match self {
+            Self::Log(error) => Self::Log(error.given_up()),
+            error => error,
+        }
+    }
 }
 
 /// Returns the error for damage before `offset`.

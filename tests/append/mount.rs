@@ -423,6 +423,13 @@ fn creating_topics_in_a_clusters_directory_needs_an_option() {
     assert_eq!(fs::create_dir(mount.path("t")).unwrap_err().raw_os_error(), Some(libc::EPERM));
     assert!(mount.log().contains("allow_cluster_topics"), "{}", mount.log());
     drop(mount);
+    let refused = topicfs()
+        .args(["append", "--create", "-o", "allow_create"])
+        .arg(data.path())
+        .arg("other")
+        .output()
+        .unwrap();
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("allow_cluster_topics"), "{refused:?}");
     let Some(own) = AppendMount::over(data, "allow_cluster_topics") else { return };
     assert!(own.mount.path("t/0/append").exists());
 }

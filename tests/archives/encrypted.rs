@@ -59,13 +59,13 @@ fn all_variants_give_the_bytes_of_the_broker_from_a_bucket() {
 
 #[test]
 fn the_indexes_are_those_of_the_broker() {
-    use topicfs::internals::config::{Caller, Config};
+    use topicfs::internals::config::{Config, WrittenBy};
     use topicfs::internals::format::names::FileType;
     use topicfs::internals::fs::mounted::Fs;
     let key = format!("tiered_key={}", aiven().join("keys/private.pem").display());
     let mut compared = 0;
     for variant in ["plain", "compressed-encrypted"] {
-        let options = Config::load(None, std::slice::from_ref(&key), Caller::Person).unwrap().options;
+        let options = Config::load(None, std::slice::from_ref(&key), WrittenBy::Person).unwrap().options;
         let fs =
             Fs::open(aiven().join(variant).join("remote").to_str().unwrap(), options, String::new()).unwrap();
         for partition in &fs.source.tree().topics["orders"] {

@@ -19,6 +19,7 @@ use crate::common::shown;
 use crate::common::shown::offsets;
 use crate::common::size::some_of;
 use tempfile::TempDir;
+use topicfs::internals::caller::Caller;
 use topicfs::internals::fs::error::FsError;
 
 /// A data directory with one partition, and its mount.
@@ -532,14 +533,14 @@ fn a_tail_that_is_held_open_does_not_replace_the_tail_of_a_new_topic() {
     log.fill(6, "old");
     let fs = shown::open_default(data.path());
     let tail = ["t", "0", "tail"].into_iter().fold(1, |parent, name| {
-        let (attributes, _) = fs.lookup(parent, name.as_ref()).expect("it is there");
+        let (attributes, _) = fs.lookup(&Caller::NONE, parent, name.as_ref()).expect("it is there");
         attributes.ino
     });
-    let (held, _) = fs.open_node(tail).expect("it can be opened");
+    let held = fs.open_node(&Caller::NONE, tail).expect("it can be opened").number;
     log.delete();
     Log::new(data.path(), "t-0").fill(7, "new");
     // The kernel may still believe that the name stands for the old inode. The error makes it look the name up again.
-    assert!(matches!(fs.open_node(tail), Err(FsError::UnknownHandle)));
+    assert!(matches!(fs.open_node(&Caller::NONE, tail), Err(FsError::Renewed)));
     fs.release(held);
 }
 

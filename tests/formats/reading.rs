@@ -9,9 +9,11 @@ use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled_minimum, some_of};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use topicfs::internals::caller::{Caller, ThreadId};
 use topicfs::internals::format::batch::Codec;
 use topicfs::internals::format::batch_builder::{BatchBuilder, NewRecord};
 use topicfs::internals::format::compression::encoder::Compression;
+use topicfs::internals::fs::attributes::callers::Purpose;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::fs::names::inodes::Entry;
 use topicfs::internals::fs::names::node::ROOT_INO;
@@ -233,11 +235,14 @@ fn batch(offset: i64) -> Vec<u8> {
 fn a_long_listing_of_a_source_behind_a_network_opens_no_segment() {
     let data = tempfile::tempdir().expect("a directory");
     std::fs::create_dir(data.path().join("t-0")).expect("a directory");
+    std::fs::write("/proc/thread-self/comm", "ls").expect("a thread may name itself");
+    let thread = std::fs::read_link("/proc/thread-self").expect("a thread");
+    let ls = Caller::new(ThreadId(thread.file_name().unwrap().to_str().unwrap().parse().unwrap()));
     let memory = Arc::new(Memory::of(data.path()).far());
     (0..3).for_each(|offset| memory.append(&format!("memory/t-0/{offset:020}.log"), &batch(offset)));
     let (fs, mut ino) = (memory.shown(Options::default()), ROOT_INO);
     for directory in ["t", "0", "by-segment", ""] {
-        let (handle, _) = fs.open_node(ino).expect("a directory");
+        let handle = fs.open_node(&Caller::NONE, ino).expect("a directory").number;
         let mut names = Vec::new();
         let add = |_, entry: &Entry| {
             names.push(entry.name.clone());
@@ -246,8 +251,8 @@ fn a_long_listing_of_a_source_behind_a_network_opens_no_segment() {
         fs.read_directory(handle, 2, add).expect("a listing");
         let parent = ino;
         for name in names {
-            let (found, _) = fs.lookup(parent, &name).expect("a listed name");
-            let size = fs.stat_measured(found.ino, &|| true).expect("attributes").size;
+            let (found, _) = fs.lookup(&ls, parent, &name).expect("a listed name");
+            let size = fs.stat_for(&ls, found.ino, Purpose::Stat).expect("attributes").size;
             assert!(size > 0 || name != "log" && name != "tail", "{name:?} looks empty");
             assert_eq!(memory.opened.load(Ordering::Relaxed), 0, "{name:?}");
             ino = if name == directory { found.ino } else { ino };

@@ -14,7 +14,7 @@ use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use topicfs::internals::config::{Caller, Config};
+use topicfs::internals::config::{Config, WrittenBy};
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::view::scope::Effort;
 
@@ -138,7 +138,7 @@ fn open(source: &Path, yaml: &str) -> Fs {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("c.yaml");
     fs::write(&file, yaml).unwrap();
-    let config = Config::load(Some(&file), &[], Caller::Person).unwrap_or_else(|error| panic!("{error}"));
+    let config = Config::load(Some(&file), &[], WrittenBy::Person).unwrap_or_else(|error| panic!("{error}"));
     let text = config.to_yaml();
     Fs::open(source.to_str().unwrap(), config.options, text).unwrap()
 }

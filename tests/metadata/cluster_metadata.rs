@@ -12,7 +12,7 @@ use crate::common::{fixtures, mounted, shown};
 use serde_json::Value;
 use tempfile::TempDir;
 use topicfs::internals::catalog::SourceOptions;
-use topicfs::internals::config::{Caller, Config};
+use topicfs::internals::config::{Config, WrittenBy};
 use topicfs::internals::format::batch::Limits;
 use topicfs::internals::log::metadata::{Cluster, Layer, TopicInCluster};
 use topicfs::internals::opened::options::topic_configs::TopicConfigs;
@@ -243,7 +243,7 @@ fn resolved_configs(words: &str, yaml: &str, cluster: &Path, topic: &str) -> Top
     let file = directory.path().join("c.yaml");
     fs::write(&file, yaml).unwrap();
     let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
-    let options = Config::load(Some(&file), &words, Caller::Person).unwrap().options;
+    let options = Config::load(Some(&file), &words, WrittenBy::Person).unwrap().options;
     let cluster = Cluster::new(cluster.to_str().unwrap(), OPTIONS);
     TopicConfigs::new(&options, &cluster, topic)
 }

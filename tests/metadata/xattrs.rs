@@ -12,13 +12,15 @@ use crate::common::model::Directory;
 use crate::common::mounted::{Mounted, has};
 use crate::common::shown::{self, ShownRecord};
 use crate::common::{batch_lines, mounted};
+use topicfs::internals::caller::Caller;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::opened::options::{Options, ReadOptions};
 
 /// Looks up the path step by step, as the kernel does.
 fn ino(fs: &Fs, path: &str) -> u64 {
-    path.split('/').fold(1, |parent, name| fs.lookup(parent, OsStr::new(name)).expect(path).0.ino)
+    path.split('/')
+        .fold(1, |parent, name| fs.lookup(&Caller::NONE, parent, OsStr::new(name)).expect(path).0.ino)
 }
 
 fn attributes(fs: &Fs, path: &str) -> BTreeMap<String, Vec<u8>> {

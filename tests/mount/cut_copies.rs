@@ -99,76 +99,19 @@ fn programs_that_ignore_the_estimate_are_left_alone() {
 }
 
 #[test]
-fn the_log_of_the_mount_names_each_estimate_that_a_read_has_passed() {
+fn a_program_fails_if_its_command_line_has_a_low_estimate() {
     let cluster = fooling_samples();
-    for (script, warnings) in [
-        ("head -c $(stat -c %s log) log", 1),
-        (r#"head -c $(python3 -c 'import os; print(os.path.getsize("log"))') log"#, 1),
-        (r#"python3 -c 'import os; n = os.path.getsize("log"); os.sendfile(1, os.open("log", 0), 0, n)'"#, 1),
-        ("stat log; head -c 100 log", 0),
-        ("head -c $(wc -c < log) log", 0),
+    for (script, fails) in [
+        ("head -c $(stat -c %s log) log", true),
+        (r#"head -c $(python3 -c 'import os; print(os.path.getsize("log"))') log"#, true),
+        ("stat log; head -c 100 log", false),
+        ("head -c $(wc -c < log) log", false),
     ] {
         let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
         let copy = tempfile::NamedTempFile::new().unwrap();
         let (code, _, said) = bash(&mounted.path("t/0"), &format!("{script} > {:?}", copy.path()));
         assert!(code != 0 || fs::metadata(&copy).unwrap().len() > 0, "{script}");
-        assert_eq!(code != 0, script.starts_with("head") && warnings > 0, "{script}: {said}");
-        assert_eq!(mounted.log().matches("t/0 is longer than its estimate").count(), warnings, "{script}");
-    }
-}
-
-const LOW_ESTIMATE: &str = "is longer than its estimate";
-
-#[test]
-fn growth_alone_causes_no_warning() {
-    for (file, was_read) in
-        [("t/0/log", false), ("t/0/log.csv", true), ("t/log", false), ("t/log.jsonl", true)]
-    {
-        let cluster = SimulatedCluster::start(2, 0);
-        cluster.fill(0, 0..10, 100);
-        cluster.fill(1, 0..10, 100);
-        let Some(mounted) = Mounted::new(cluster.spec()) else { return };
-        let run = |script: &str| sh(mounted.point(), script).succeed().trim().parse::<u64>().unwrap();
-        let grow = |offsets: Range<i64>, padding| {
-            cluster.fill(0, offsets.clone(), padding);
-            wait_until("the mount sees them", || run("cat t/0/offsets/latest") == offsets.end as u64);
-        };
-        if was_read {
-            run(&format!("cat {file} | wc -c"));
-        }
-        grow(10..20, 100);
-        let estimate = run(&format!("stat -c %s {file}"));
-        assert_eq!(estimate % 4096, 0, "{file}");
-        grow(20..30, 50_000);
-        assert!(run(&format!("cat {file} | wc -c")) > estimate, "{file}");
-        assert!(!mounted.log().contains(LOW_ESTIMATE), "{file}: {}", mounted.log());
-    }
-}
-
-#[test]
-fn growth_of_a_data_directory_causes_no_warning() {
-    let append = |count| format!("seq -f %010000g {count} | topicfs append --create d t/0");
-    let data = made_by(&format!("mkdir d; {}", append(150)));
-    let Some(mounted) = Mounted::new(data.path().join("d")) else { return };
-    let run = |script: &str| sh(mounted.point(), script).succeed().trim().parse::<u64>().unwrap();
-    let estimate = run("stat -c %s t/0/log");
-    assert_eq!(estimate % 4096, 0);
-    sh(data.path(), &append(500)).succeed();
-    assert!(run("cat t/0/log | wc -c") > estimate);
-    assert!(!mounted.log().contains(LOW_ESTIMATE), "{}", mounted.log());
-}
-
-#[test]
-fn growth_hides_no_low_estimate() {
-    for file in ["t/0/log", "t/log"] {
-        let cluster = fooling_samples();
-        let Some(mounted) = Mounted::new(cluster.spec()) else { return };
-        let run = |script: &str| sh(mounted.point(), script).succeed().trim().parse::<usize>().unwrap();
-        assert!(run(&format!("stat -c %s {file}")) < LOG_BYTES);
-        cluster.fill(0, 1000..1100, 100_000);
-        wait_until("the mount sees them", || run("cat t/0/offsets/latest") == 1100);
-        assert!(run(&format!("cat {file} | wc -c")) > 2 * LOG_BYTES);
-        assert_eq!(mounted.log().matches(LOW_ESTIMATE).count(), 1, "{file}");
+        assert_eq!(code != 0, fails, "{script}: {said}");
     }
 }
 

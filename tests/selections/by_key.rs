@@ -14,6 +14,7 @@ use crate::common::reader::Reader;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::{scaled, scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
+use topicfs::internals::caller::Caller;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::fs::names::key_names;
@@ -425,8 +426,9 @@ fn many_threads_share_one_build() {
 /// Lists an open directory in small steps, as the kernel does, and calls `between` after each step.
 fn list_in_steps(fs: &Fs, path: &str, mut between: impl FnMut(usize)) -> Vec<String> {
     let mut names = Vec::new();
-    let ino = path.split('/').fold(1, |ino, name| fs.lookup(ino, name.as_ref()).unwrap().0.ino);
-    let (handle, _) = fs.open_node(ino).unwrap();
+    let ino =
+        path.split('/').fold(1, |ino, name| fs.lookup(&Caller::NONE, ino, name.as_ref()).unwrap().0.ino);
+    let handle = fs.open_node(&Caller::NONE, ino).unwrap().number;
     let mut cookie = 0;
     loop {
         let (mut count, before) = (0, names.len());

@@ -177,7 +177,7 @@ fn read_pieces(
     let open = || fs.content(0, &fs.resolve(path)?);
     // If the name stands for another file by now, the kernel looks it up once more.
     let content =
-        open().or_else(|error| if matches!(error, FsError::UnknownHandle) { open() } else { Err(error) })?;
+        open().or_else(|error| if matches!(error, FsError::Renewed) { open() } else { Err(error) })?;
     let (mut at, mut piece) = (0, Vec::new());
     while let Some(len) = results.send(Ok(std::mem::take(&mut piece))).ok().and_then(|()| lengths.recv().ok())
     {

@@ -155,6 +155,42 @@ signal.signal(signal.SIGALRM, lambda *_: os.write(1, b'x')); signal.setitimer(si
     Some((stored(&cluster), read("log")))
 }
 
+/// Linux cuts a program's name at 15 bytes, here within a letter. Python repeats a write that fails with `EINTR`.
+#[test]
+fn a_harmless_signal_repeats_no_line_of_a_program_whose_name_is_not_utf8() {
+    const WRITER: &str = "import os, signal
+open('/proc/self/comm', 'w', encoding='utf-8').write('загрузка-заказов')
+signal.signal(signal.SIGUSR1, lambda *_: None)
+os.write(1, b'once\\n')";
+    let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let Some(mounted) =
+        Mounted::with(cluster.spec(), "append,cluster_timeout=10m").filter(|_| has("python3"))
+    else {
+        return;
+    };
+    std::fs::write(directory.path().join("writer.py"), WRITER).unwrap();
+    let writes = || mounted.metric("topicfs_requests_total{operation=\"write\"}");
+    let start_blocked = |program: &str| {
+        let before = writes();
+        let script = format!("exec {program} >> {}", mounted.path("t/0/append").display());
+        let running = sh(directory.path(), &script).start();
+        wait_until("its write has arrived", || writes() > before);
+        running
+    };
+    cluster.with(|state| state.writes.is_held_up = true);
+    let mut writer = start_blocked("python3 writer.py");
+    writer.signal("USR1");
+    // The mount checks the signals of all interrupted callers in rounds. After two more ends, a whole round has had the writer.
+    for _ in 0..2 {
+        let mut other = start_blocked("env echo killed");
+        other.signal("KILL");
+        other.end();
+    }
+    cluster.with(|state| state.writes.is_held_up = false);
+    assert!(writer.end().success());
+    assert_eq!(stored(&cluster).iter().filter(|line| *line == "once").count(), 1);
+}
+
 /// This is the manual's advice for `xargs`. The buffers of `sed` end within lines.
 #[test]
 fn parallel_jobs_that_open_the_file_themselves_tear_no_line() {

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use topicfs::internals::config::{Caller, Config};
+use topicfs::internals::config::{Config, WrittenBy};
 
 use crate::tree::scratch;
 
@@ -26,7 +26,8 @@ pub fn words(data: &[u8]) {
     if text.contains("config") {
         return;
     }
-    let caller = [Caller::Person, Caller::MountHelper, Caller::SloppyMountHelper][usize::from(first % 3)];
+    let caller =
+        [WrittenBy::Person, WrittenBy::MountHelper, WrittenBy::SloppyMountHelper][usize::from(first % 3)];
     let words: Vec<String> = text.lines().map(str::to_owned).collect();
     match Config::load(None, &words, caller) {
         Ok(mut config) => {
@@ -65,5 +66,5 @@ fn load(text: &str) -> Result<Config, String> {
     static FILE: LazyLock<PathBuf> = LazyLock::new(|| scratch().join("topicfs.yaml"));
     let file: &Path = &FILE;
     std::fs::write(file, text).expect("the file can be written");
-    Config::load(Some(file), &[], Caller::Person).map_err(|error| error.to_string())
+    Config::load(Some(file), &[], WrittenBy::Person).map_err(|error| error.to_string())
 }

@@ -102,8 +102,11 @@ impl Coordinators {
         self.live.is_some() || self.written.transactions.is_near(tree, bytes)
     }
 
-    /// Like [`Self::group_names`], for a caller that looks for `only` one.
-    pub(crate) fn group_names_for(
+    /// Returns the names of all groups, for a caller that may look for `only` one. `None` if the source has no information about groups.
+    ///
+    /// # Errors
+    /// If the state of none of the coordinators can be read.
+    pub(crate) fn group_names(
         &self,
         tree: &Tree,
         only: Option<&[u8]>,

@@ -30,7 +30,7 @@ pub(crate) type FinishedOffsets = HashMap<(Uuid, i32), Vec<Range<i64>>>;
 
 pub(super) type ShareProgress = (ShareOffsets, FinishedOffsets);
 
-/// Like [`offsets`], with the finished offsets of the partitions that the group has started.
+/// Reads the progress of the group that these records belong to, with the finished offsets of the partitions that it has started.
 pub(super) fn progress(owned: &OwnerRecords) -> ShareProgress {
     let (mut offsets, mut finished) = (ShareOffsets::new(), FinishedOffsets::new());
     for (key, history) in &owned.share_histories {

@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow};
 use clap::Args;
 
 use super::tunnel::warn_if_local;
-use crate::config::{Caller, Config};
+use crate::config::{Config, WrittenBy};
 
 pub(super) const CONFIGURATION: &str = "Configuration";
 
@@ -34,7 +34,7 @@ impl OptionArgs {
     ///
     /// # Errors
     /// If the file can't be read, or for the first invalid option.
-    pub fn load(&self, caller: Caller) -> anyhow::Result<Config> {
+    pub fn load(&self, caller: WrittenBy) -> anyhow::Result<Config> {
         self.with_client_flags(Config::load(self.config.as_deref(), &self.options, caller)?)
     }
 
@@ -46,7 +46,7 @@ impl OptionArgs {
     /// Like [`Self::load_for`], for the second place of a command. A tunnel is usually meant for the first one.
     pub(crate) fn load_for_destination(&self, source: &str) -> anyhow::Result<(String, Config)> {
         let (source, config) =
-            Config::load_for(source, self.config.as_deref(), &self.options, Caller::Person)?;
+            Config::load_for(source, self.config.as_deref(), &self.options, WrittenBy::Person)?;
         warn_if_csv_lacks_values(&config);
         Ok((source, self.with_client_flags(config)?))
     }

@@ -8,7 +8,7 @@ use super::kinds::is_place;
 use super::lookup::is_changing_option;
 use super::table::{ALL, ANY, Effect, HABITS, KCAT, NO_VALUE};
 use super::{Line, is_secret};
-use crate::config::{self, Caller, Config};
+use crate::config::{self, Config, WrittenBy};
 
 impl Line {
     /// Takes the flag's values from `rest`.
@@ -58,7 +58,7 @@ impl Line {
         if has_value {
             option += next?;
         }
-        Config::load(None, std::slice::from_ref(&option), Caller::Person).ok()?;
+        Config::load(None, std::slice::from_ref(&option), WrittenBy::Person).ok()?;
         self.flags.push(vec!["-o".to_owned(), option]);
         self.is_changed = true;
         Some(usize::from(has_value))

@@ -15,9 +15,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::caller::{Life, ThreadId};
 use crate::fs::appending::Writing;
 use crate::fs::appending::file::{AppendFile, MAX_CLOSE_WAIT, not_stored};
-use crate::fs::appending::processes::Life;
 use crate::fs::appending::refusals::{Audience, Destination};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
@@ -133,7 +133,7 @@ impl Writing {
     }
 
     /// Fails if it is certain that input won't be stored. `life` is the result of [`Self::note_close`] for `thread`.
-    pub(super) fn check_at_close(file: &AppendFile, thread: u32, life: Life) -> Result<(), FsError> {
+    pub(super) fn check_at_close(file: &AppendFile, thread: ThreadId, life: Life) -> Result<(), FsError> {
         file.wait_until_stored((life != Life::Running).then(|| Instant::now() + MAX_EXIT_WAIT))?;
         file.check_skipped()?;
         // A write may wait for a broker. Closing the file must not wait for it.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::fs::appending::processes::Process;
+use crate::caller::ThreadId;
 use crate::fs::appending::refusals::{Destination, Fingerprint};
 use crate::fs::error::FsError;
 use crate::fs::names::grammar::append_name;
@@ -47,9 +47,9 @@ pub(super) struct Progress {
     skipped: Option<SkippedInput>,
     callers: Callers,
     /// The last thread that has opened the file or written to it, and its process if the mount can see it.
-    last_caller: Option<(u32, Option<u32>)>,
+    last_caller: Option<(ThreadId, Option<ThreadId>)>,
     /// The processes of all such threads. Others have only inherited the file.
-    users: Vec<u32>,
+    users: Vec<ThreadId>,
     /// Whether the last write has not begun yet. It never does if the mount has no thread left, or its caller is killed.
     pub(super) is_write_due: bool,
     /// Why the unfinished record has to be dropped, see [`torn`](super::torn).
@@ -95,17 +95,17 @@ struct SkippedInput {
 enum Callers {
     #[default]
     Nobody,
-    One(u32),
+    One(ThreadId),
     Several,
 }
 
 impl Progress {
     /// Whether a process is the last one that has opened the file or written to it.
-    pub(super) fn is_last_user(&self, process: u32) -> bool {
+    pub(super) fn is_last_user(&self, process: ThreadId) -> bool {
         self.last_caller.is_some_and(|(_, last)| last == Some(process))
     }
 
-    pub(super) fn may_be_user(&self, process: u32) -> bool {
+    pub(super) fn may_be_user(&self, process: ThreadId) -> bool {
         self.users.len() == MAX_USERS || self.users.contains(&process)
     }
 }
@@ -121,20 +121,20 @@ impl AppendFile {
         }
     }
 
-    /// Notes a thread that opens the file or writes to it. 0 stands for one in another container.
-    pub(crate) fn note_caller(&self, thread: u32) {
+    /// Notes a thread that opens the file or writes to it.
+    pub(crate) fn note_caller(&self, thread: ThreadId) {
         let known = self.progress.lock().last_caller.filter(|(last, _)| *last == thread);
         let process =
-            known.map_or_else(|| Process::of(thread).map(|process| process.id), |(_, process)| process);
+            known.map_or_else(|| thread.process().map(|process| process.id), |(_, process)| process);
         let Progress { callers, last_caller, users, .. } = &mut *self.progress.lock();
         *last_caller = Some((thread, process));
         users.extend(process.filter(|id| users.len() < MAX_USERS && !users.contains(id)));
-        let is_alone = thread != 0 && [Callers::Nobody, Callers::One(thread)].contains(callers);
+        let is_alone = thread.is_known() && [Callers::Nobody, Callers::One(thread)].contains(callers);
         *callers = if is_alone { Callers::One(thread) } else { Callers::Several };
     }
 
     /// Notes that the kernel has sent a write of `thread`, which can't have ended yet.
-    pub(super) fn expect_write(&self, thread: u32) {
+    pub(super) fn expect_write(&self, thread: ThreadId) {
         self.note_caller(thread);
         self.progress.lock().is_write_due = true;
     }
@@ -214,13 +214,9 @@ impl AppendFile {
 
     /// Whether `thread` has closed the last descriptor. The kernel doesn't tell. It is assumed if no other thread has
     /// used the file, and if this one has no other descriptor for it.
-    pub(super) fn is_last_close(&self, thread: u32) -> bool {
+    pub(super) fn is_last_close(&self, thread: ThreadId) -> bool {
         let name = append_name(self.format);
-        let has_none = move || {
-            let descriptors = std::fs::read_dir(format!("/proc/{thread}/fd")).ok()?;
-            let mut files = descriptors.flatten().filter_map(|entry| std::fs::read_link(entry.path()).ok());
-            Some(!files.any(|file| file.to_string_lossy().contains(&name)))
-        };
+        let has_none = move || Some(!thread.open_files()?.any(|file| file.to_string_lossy().contains(&name)));
         let is_alone = self.progress.lock().callers == Callers::One(thread);
         is_alone && proc_says(has_none)
     }

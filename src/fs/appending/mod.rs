@@ -21,7 +21,6 @@ mod closing;
 mod cluster;
 pub(super) mod file;
 mod operations;
-mod processes;
 mod refusals;
 pub(crate) mod topics;
 mod torn;
@@ -37,6 +36,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::caller::Caller;
 use crate::decode::Encoder;
 use crate::fs::appending::cleaner::Cleaner;
 use crate::fs::appending::file::AppendFile;
@@ -169,14 +169,14 @@ impl Writing {
         call: &Call<'_>,
         handle: &Handle,
         (at, bytes): (Option<u64>, &[u8]),
-        is_wanted: &dyn Fn() -> bool,
+        caller: &Caller,
     ) -> Result<usize, FsError> {
         let Handle { content: Content::Append(file), counts, .. } = handle else {
             return Err(FsError::ReadOnly);
         };
         let mut writer = self.lock_writer(file);
         // A killed caller may have closed the file already. Then these bytes would continue a record that is dropped.
-        if !is_wanted() {
+        if !caller.is_waiting() {
             return Ok(0);
         }
         let kind = file.begin_write(bytes);

@@ -3,16 +3,15 @@
 use std::ffi::OsStr;
 use std::sync::Arc;
 
+use crate::caller::{Caller, Life, ThreadId};
 use crate::fs::appending::Writing;
 use crate::fs::appending::file::AppendFile;
-use crate::fs::appending::processes::Life;
 use crate::fs::attributes::Attributes;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::append_format;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::open_files::handles::Content;
-use crate::fs::open_files::waiting::IsWanted;
 use crate::input::LineFormat;
 use crate::write::append::appender::AppendError;
 use crate::write::append::owned::OwnedDirectory;
@@ -48,20 +47,20 @@ impl Fs {
         self.writing.get().map_or(Ok(()), Writing::stop_while_open)
     }
 
-    /// Like [`Self::write`], for a program. `at` is its position in the file, or `None` with `O_APPEND`.
+    /// Appends the complete lines in `bytes`, and returns the number of bytes taken. `at` is the position in the file, or `None` with `O_APPEND`.
     pub(crate) fn write_at(
         &self,
         handle: u64,
         at: Option<u64>,
         bytes: &[u8],
-        is_wanted: IsWanted<'_>,
+        caller: &Caller,
     ) -> Result<usize, FsError> {
         let handle = self.open_files.handles.get(handle)?;
-        self.writing()?.write(&self.call(), &handle, (at, bytes), is_wanted)
+        self.writing()?.write(&self.call(), &handle, (at, bytes), caller)
     }
 
     /// Notes a write of `thread`. Call this before the request can be interrupted, so that it comes before the thread's last close.
-    pub(crate) fn expect_write(&self, handle: u64, thread: u32) {
+    pub(crate) fn expect_write(&self, handle: u64, thread: ThreadId) {
         self.append_file(handle).inspect(|file| file.expect_write(thread));
     }
 
@@ -135,13 +134,13 @@ impl Fs {
         self.writing.get().map_or(Ok(()), |writing| writing.fsync_directory(&*self.names.inodes.get(ino)?))
     }
 
-    /// Like [`Self::flush`], for a descriptor that `thread` closes. Never waits. `None` if [`Self::check_at_close`] is needless.
-    pub(crate) fn note_close(&self, handle: u64, thread: u32) -> Option<Life> {
+    /// Notes that `thread` closes a descriptor. Never waits. `None` if [`Self::check_at_close`] is needless.
+    pub(crate) fn note_close(&self, handle: u64, thread: ThreadId) -> Option<Life> {
         self.writing.get()?.note_close(&*self.append_file(handle)?, thread)
     }
 
     /// Waits for queued records after [`Self::note_close`]. Fails if it is certain that input won't be stored.
-    pub(crate) fn check_at_close(&self, handle: u64, thread: u32, life: Life) -> Result<(), FsError> {
+    pub(crate) fn check_at_close(&self, handle: u64, thread: ThreadId, life: Life) -> Result<(), FsError> {
         self.append_file(handle).map_or(Ok(()), |file| Writing::check_at_close(&file, thread, life))
     }
 

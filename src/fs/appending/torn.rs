@@ -7,9 +7,9 @@ use std::time::Instant;
 
 use parking_lot::MutexGuard;
 
+use crate::caller::{Life, Process, ThreadId};
 use crate::fs::appending::Writing;
 use crate::fs::appending::file::AppendFile;
-use crate::fs::appending::processes::{Life, Process};
 use crate::fs::appending::refusals::Audience;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
@@ -21,8 +21,8 @@ impl Writing {
     ///
     /// `None` means that the close has to wait for nothing. No signal can end the wait of a killed process. And a child that has only
     /// inherited the file may close it to start another program.
-    pub(super) fn note_close(&self, file: &AppendFile, thread: u32) -> Option<Life> {
-        let process = Process::of(thread);
+    pub(super) fn note_close(&self, file: &AppendFile, thread: ThreadId) -> Option<Life> {
+        let process = thread.process();
         let mut progress = file.progress.lock();
         progress.closed = Some(Instant::now());
         let Some(Process { id, life }) = process else { return Some(Life::Running) };

@@ -3,6 +3,7 @@
 //! `du` must see 0 blocks, so that it counts each record once. But `tar --sparse` takes a file without blocks for one large hole, and
 //! archives zeros without reading it. So only listings see 0, and the kernel must not cache that answer.
 
+use crate::caller::Caller;
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::Validity;
 use crate::fs::attributes::callers::SizeNeed;
@@ -10,8 +11,8 @@ use crate::fs::attributes::sizes::ENDLESS_BYTES;
 
 const BLOCK_BYTES: u64 = 512;
 
-/// Returns the attributes as the thread `caller` gets them.
-pub(crate) fn shown_to(caller: u32, attributes: Attributes) -> Attributes {
+/// Returns the attributes as the caller gets them.
+pub(crate) fn shown_to(caller: &Caller, attributes: Attributes) -> Attributes {
     let needed = attributes.size.div_ceil(BLOCK_BYTES);
     if attributes.blocks >= needed {
         return attributes;

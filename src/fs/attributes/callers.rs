@@ -4,17 +4,16 @@
 //! exact size may mean reading a whole log, and `head` and `ls` must not wait for that. A program that isn't listed
 //! here gets the exact size of an open file.
 
-use std::fs::{self, File};
-use std::io::Read as _;
+use crate::caller::Caller;
 use std::path::Path;
 
 /// Why a file's attributes are wanted. The kernel names the handle for `lseek(SEEK_END)`, but not for `fstat`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub enum Purpose {
+    /// `stat`, `fstat`, or the check of permissions in `open`.
     Stat,
+    /// `lseek(SEEK_END)`.
     SeekFromEnd,
-    /// A program calls the library, and may be making a listing. So no samples are downloaded.
-    Library,
 }
 
 /// The size that a program needs.
@@ -36,17 +35,12 @@ pub(in crate::fs) enum SizeNeed {
 }
 
 impl SizeNeed {
-    /// Returns the need of the thread `caller`. 0 stands for a thread in another container.
-    pub(in crate::fs) fn of(caller: u32) -> Self {
-        name_of(caller).map_or(Self::ExactWhenOpen, |name| Self::of_named(caller, &name))
-    }
-
-    pub(in crate::fs) fn of_named(caller: u32, name: &str) -> Self {
+    pub(in crate::fs) fn of(caller: &Caller) -> Self {
+        let Some(name) = name_of(caller) else { return Self::ExactWhenOpen };
         if !matches!(name, "busybox" | "toybox" | "coreutils" | "head" | "wc" | "rg") {
             return Self::of_command(name, &[]);
         }
-        let line = proc_text(caller, "cmdline").unwrap_or_default();
-        let words: Vec<_> = line.split_terminator('\0').collect();
+        let words = caller.words().unwrap_or_default();
         match (name, words.as_slice()) {
             ("busybox" | "toybox" | "coreutils", [_, name, arguments @ ..]) => {
                 Self::of_command(name, arguments)
@@ -78,9 +72,9 @@ impl SizeNeed {
     }
 }
 
-/// Returns the name by which the program of the thread `caller` is recognised. `None` if the mount can't see it.
-pub(in crate::fs) fn name_of(caller: u32) -> Option<String> {
-    shown_name_of(caller).map(|name| usual_name(&name).to_owned())
+/// Returns the name by which the program is recognised. `None` if the mount can't see it.
+pub(in crate::fs) fn name_of(caller: &Caller) -> Option<&str> {
+    caller.name().map(usual_name)
 }
 
 /// Removes the prefix under which Ubuntu installs GNU's programs: `gnutail` is `tail`.
@@ -88,40 +82,19 @@ pub(in crate::fs) fn usual_name(program: &str) -> &str {
     program.strip_prefix("gnu").unwrap_or(program)
 }
 
-/// Returns the name of the thread `caller` as `ps` shows it, for messages.
-pub(super) fn shown_name_of(caller: u32) -> Option<String> {
-    // Most requests ask for it, so it takes a single read.
-    let mut name = [0; 64];
-    let len = File::open(format!("/proc/{caller}/comm")).ok()?.read(&mut name).ok()?;
-    Some(String::from_utf8_lossy(name[..len].trim_ascii_end()).into_owned())
-}
-
-/// Whether the standard input of the thread `caller` is known to be a terminal, a pipe or `/dev/null`.
-pub(super) fn has_no_input_file(caller: u32) -> bool {
-    let Ok(input) = fs::read_link(format!("/proc/{caller}/fd/0")) else { return false };
+/// Whether the standard input of the caller is known to be a terminal, a pipe or `/dev/null`.
+pub(super) fn has_no_input_file(caller: &Caller) -> bool {
+    let Some(input) = caller.thread().input() else { return false };
     input.is_relative()
         || input.parent().is_some_and(|parent| parent == Path::new("/dev") || parent == Path::new("/dev/pts"))
 }
 
-/// Reads a file that describes the thread `caller`.
-pub(in crate::fs) fn proc_text(caller: u32, file: &str) -> Option<String> {
-    // These files have no size, so an empty buffer would take a dozen reads for a long command line.
-    let mut bytes = Vec::with_capacity(32 << 10);
-    File::open(format!("/proc/{caller}/{file}")).ok()?.read_to_end(&mut bytes).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned())
-}
-
 /// Returns the numbers at the start of a command line. The rest may be thousands of file names.
-pub(super) fn numbers_in_command(caller: u32) -> Option<Vec<u64>> {
-    let mut start = [0; 4096];
-    let len = File::open(format!("/proc/{caller}/cmdline")).ok()?.read(&mut start).ok()?;
-    let numbers = start[..len].split(|byte| !byte.is_ascii_digit());
-    Some(numbers.filter_map(|digits| str::from_utf8(digits).ok()?.parse().ok()).collect())
-}
-
-/// Whether two threads belong to the same process.
-pub(in crate::fs) fn is_same_process(caller: u32, other: u32) -> bool {
-    caller == other || Path::new(&format!("/proc/{caller}/task/{other}")).exists()
+pub(super) fn numbers_in_command(caller: &Caller) -> Vec<u64> {
+    const MAX_WORDS: usize = 256;
+    let words = caller.words().unwrap_or_default().into_iter().take(MAX_WORDS);
+    let numbers = words.flat_map(|word| word.split(|letter: char| !letter.is_ascii_digit()));
+    numbers.filter_map(|digits| digits.parse().ok()).collect()
 }
 
 /// Whether `head` has a negative count: `-n -5`, `-c-5` or `--lines=-5`.

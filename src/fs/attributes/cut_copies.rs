@@ -5,9 +5,9 @@
 //!
 //! - Without a buffer, the last read is trimmed to end at the estimate. That read fails.
 //! - With a buffer, the last read passes the estimate. Closing the file fails.
-//! - If the command line has the estimate, the read that reaches it fails.
+//! - If the command line has the estimate, the read that reaches it fails. That estimate may have gone to another process, as in
+//!   `head -c $(stat -c %s log) log`.
 
-use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::ops::Range;
@@ -15,28 +15,33 @@ use std::ops::Range;
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use crate::fs::attributes::callers::is_same_process;
+use crate::caller::{Caller, ThreadId};
+use crate::fs::attributes::Attributes;
+use crate::fs::attributes::callers::numbers_in_command;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
-use crate::fs::open_files::handles::Handle;
 use crate::storage::bounded;
-use crate::view::scope::Effort;
 
 /// A program may list many files before it opens the first one.
-pub(super) const KEPT_FILES: usize = 32_768;
-pub(super) const KEPT_ESTIMATES: usize = 16;
+const KEPT_FILES: usize = 32_768;
+const KEPT_ESTIMATES: usize = 16;
 
+/// The latest estimates of each file.
 #[derive(Debug)]
-pub(crate) struct CutCopies {
-    /// For each file, the threads that got an estimate, each with that size.
-    estimates: Mutex<LruCache<u64, Vec<(u32, u64)>>>,
-    /// By the number of the handle.
-    copies: Mutex<HashMap<u64, OpenCopy>>,
+pub(crate) struct Estimates(Mutex<LruCache<u64, FileEstimates>>);
+
+/// Both lists begin with the newest estimate.
+#[derive(Debug, Clone, Default)]
+struct FileEstimates {
+    /// Those of all programs, listings included.
+    shown: Vec<u64>,
+    /// Those of programs that may copy the file, with their threads.
+    for_copies: Vec<(ThreadId, u64)>,
 }
 
 /// An open file of a program that has had estimates of its size.
 #[derive(Debug)]
-struct OpenCopy {
+pub(in crate::fs) struct OpenCopy {
     directory: String,
     estimates: Vec<u64>,
     /// The estimate in its command line.
@@ -46,96 +51,103 @@ struct OpenCopy {
     requested_len: usize,
 }
 
-impl Default for CutCopies {
+impl Default for Estimates {
     fn default() -> Self {
-        Self { estimates: Mutex::new(bounded::lru(KEPT_FILES)), copies: Mutex::default() }
+        Self(Mutex::new(bounded::lru(KEPT_FILES)))
     }
 }
 
-impl CutCopies {
-    pub(super) fn note_estimate(&self, caller: u32, node: &Node, size: u64) {
-        let mut all = self.estimates.lock();
-        let own = all.get_or_insert_mut(file_id(node), Vec::new);
-        own.retain(|known| *known != (caller, size));
-        own.insert(0, (caller, size));
-        own.truncate(KEPT_ESTIMATES);
+impl Estimates {
+    /// Notes the size that any program gets, if it is an estimate.
+    pub(super) fn note_shown(&self, node: &Node, attributes: &Attributes) {
+        if !attributes.is_sized && attributes.size > 0 {
+            let mut all = self.0.lock();
+            keep_newest(
+                &mut all.get_or_insert_mut(file_id(node), FileEstimates::default).shown,
+                attributes.size,
+            );
+        }
     }
 
-    /// Returns whether the reads of this handle have to be watched. `limit` is an estimate in the caller's command line.
-    pub(in crate::fs) fn opened(
+    pub(super) fn note_for_copy(&self, thread: ThreadId, node: &Node, size: u64) {
+        let mut all = self.0.lock();
+        keep_newest(
+            &mut all.get_or_insert_mut(file_id(node), FileEstimates::default).for_copies,
+            (thread, size),
+        );
+    }
+
+    /// Returns `None` unless the program that opens a file may stop at an estimate. `known_size` is called only if it may have had one.
+    pub(in crate::fs) fn copy_by(
         &self,
-        caller: u32,
-        number: u64,
-        Handle { node, content, .. }: &Handle,
-        limit: Option<u64>,
-    ) -> bool {
-        let given = self.estimates.lock().get(&file_id(node)).cloned().unwrap_or_default();
-        if given.is_empty() && limit.is_none() {
-            return false;
+        caller: &Caller,
+        node: &Node,
+        known_size: impl FnOnce() -> Option<u64>,
+    ) -> Option<OpenCopy> {
+        let FileEstimates { shown, for_copies } = self.0.lock().get(&file_id(node))?.clone();
+        let limit = numbers_in_command(caller).into_iter().find(|number| shown.contains(number));
+        if for_copies.is_empty() && limit.is_none() {
+            return None;
         }
-        let size = content.size(Effort::Bytes(0)).ok().flatten().unwrap_or(u64::MAX);
-        let risky = given
+        let size = known_size().unwrap_or(u64::MAX);
+        let risky = for_copies
             .into_iter()
-            .filter(|(thread, estimate)| *estimate < size && is_same_process(caller, *thread));
+            .filter(|(thread, estimate)| *estimate < size && caller.thread().is_same_process(*thread));
         let estimates = Vec::from_iter(risky.map(|(_, estimate)| estimate));
         let limit = limit.filter(|limit| *limit < size);
         if estimates.is_empty() && limit.is_none() {
-            return false;
+            return None;
         }
-        let directory = node.directory_in_messages();
-        self.copies
-            .lock()
-            .insert(number, OpenCopy { directory, estimates, limit, furthest: 0..0, requested_len: 0 });
-        true
+        Some(OpenCopy {
+            directory: node.directory_in_messages(),
+            estimates,
+            limit,
+            furthest: 0..0,
+            requested_len: 0,
+        })
     }
+}
 
-    pub(crate) fn watches(&self, number: u64) -> bool {
-        self.copies.lock().contains_key(&number)
-    }
+fn keep_newest<T: PartialEq>(estimates: &mut Vec<T>, newest: T) {
+    estimates.retain(|known| *known != newest);
+    estimates.insert(0, newest);
+    estimates.truncate(KEPT_ESTIMATES);
+}
 
+impl OpenCopy {
     /// Notes a read that has asked for `requested_len` bytes, and returns those of `span`. `file_end` is set if they reach it.
     pub(in crate::fs) fn note_read(
-        &self,
-        number: u64,
+        &mut self,
         span: Range<u64>,
         requested_len: usize,
         file_end: Option<u64>,
     ) -> Result<(), FsError> {
-        let mut copies = self.copies.lock();
-        let Some(copy) = copies.get_mut(&number).filter(|copy| span.start >= copy.furthest.start) else {
+        if span.start < self.furthest.start {
             return Ok(());
-        };
-        if let Some(limit) = copy.limit.filter(|limit| span.start < *limit && *limit <= span.end) {
-            return Err(copy.error(limit));
         }
-        let is_trimmed = span.end - span.start == requested_len as u64 && requested_len != copy.requested_len;
-        copy.furthest = match file_end {
+        if let Some(limit) = self.limit.filter(|limit| span.start < *limit && *limit <= span.end) {
+            return Err(self.error(limit));
+        }
+        let is_trimmed = span.end - span.start == requested_len as u64 && requested_len != self.requested_len;
+        self.furthest = match file_end {
             // The program goes by the exact size.
             Some(end) if is_trimmed => end..end,
-            None if is_trimmed && copy.estimates.contains(&span.end) => return Err(copy.error(span.end)),
+            None if is_trimmed && self.estimates.contains(&span.end) => return Err(self.error(span.end)),
             _ => span,
         };
-        copy.requested_len = requested_len;
+        self.requested_len = requested_len;
         Ok(())
     }
 
     /// Fails if the program has stopped with the read that reached an estimate.
-    pub(crate) fn check_closed(&self, number: u64) -> Result<(), FsError> {
-        let copies = self.copies.lock();
-        let Some(copy) = copies.get(&number) else { return Ok(()) };
-        let reached = copy
+    pub(in crate::fs) fn check_closed(&self) -> Result<(), FsError> {
+        let reached = self
             .estimates
             .iter()
-            .find(|estimate| copy.furthest.start < **estimate && **estimate <= copy.furthest.end);
-        reached.map_or(Ok(()), |estimate| Err(copy.error(*estimate)))
+            .find(|estimate| self.furthest.start < **estimate && **estimate <= self.furthest.end);
+        reached.map_or(Ok(()), |estimate| Err(self.error(*estimate)))
     }
 
-    pub(in crate::fs) fn released(&self, number: u64) {
-        self.copies.lock().remove(&number);
-    }
-}
-
-impl OpenCopy {
     fn error(&self, estimate: u64) -> FsError {
         let cause = format!(
             "a program stops reading at {estimate} bytes, but that size was an estimate, and the file is longer. Run `wc -c FILE` before that program"
@@ -145,7 +157,7 @@ impl OpenCopy {
 }
 
 /// Retention may give a log another node between `stat` and `open`.
-pub(super) fn file_id(node: &Node) -> u64 {
+fn file_id(node: &Node) -> u64 {
     match node.is_log() {
         true => BuildHasherDefault::<DefaultHasher>::new().hash_one((
             node.topic(),

@@ -1,5 +1,6 @@
 //! Answers `stat` with the size that its caller needs: an estimate at once, or the exact size after measuring the file.
 
+use crate::caller::Caller;
 use crate::fs::attributes::caching::Validity;
 use crate::fs::attributes::callers::{Purpose, SizeNeed, has_no_input_file};
 use crate::fs::attributes::forecast::Forecast;
@@ -15,8 +16,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::{Item, Node, RecordsKind};
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::{current, unreadable};
-use crate::fs::open_files::handles::Content;
-use crate::fs::open_files::waiting::IsWanted;
+use crate::fs::open_files::handles::{Content, Handle};
 use crate::storage::files::OpenFile;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -25,12 +25,11 @@ const MIN_UNSURE_BYTES: u64 = 1 << 20;
 
 /// A `stat` that is being answered.
 pub(crate) struct Stat<'a> {
-    pub(crate) caller: u32,
+    pub(crate) caller: &'a Caller,
     pub(crate) ino: u64,
     pub(crate) purpose: Purpose,
     /// The inodes of tails that the caller can read on.
     pub(crate) followed: &'a [u64],
-    pub(crate) is_wanted: IsWanted<'a>,
 }
 
 /// If the source is too slow, a program that has had an exact size of the open file gets that again. An error would
@@ -39,9 +38,9 @@ pub(crate) fn stat_or_last(fs: &Fs, stat: &Stat<'_>) -> Result<Attributes, FsErr
     let sizes = &fs.open_files.reported_sizes;
     let call = fs.call();
     match stat_as_needed(fs, &call, stat).and_then(|found| check_if_empty(fs, &call, stat, found)) {
-        Ok(attributes) => Ok(sizes.answer_stat(stat.caller, attributes)),
-        Err(error) if error.errno() == libc::ETIMEDOUT => {
-            sizes.last_exact(stat.caller, stat.ino).ok_or(error)
+        Ok(attributes) => Ok(sizes.answer_stat(stat.caller.thread(), attributes)),
+        Err(error) if matches!(error, FsError::SizeOverdue) || error.is_unanswered() => {
+            sizes.last_exact(stat.caller.thread(), stat.ino).ok_or(error)
         }
         Err(error) => Err(error),
     }
@@ -72,7 +71,7 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
     let is_open = fs.names.inodes.opens(stat.ino) > 0;
     let mut attributes = unmeasured(fs, call, stat.ino, stat.followed).map_err(|error| {
         // The kernel looks the name up again, and then gets its stand-in.
-        if !is_open && error.is_unreadable() { FsError::UnknownHandle } else { error }
+        if !is_open && error.is_unreadable() { FsError::Renewed } else { error }
     })?;
     if attributes.is_sized
         && node.unreadable().is_none()
@@ -81,7 +80,7 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
         return Ok(attributes);
     }
     let noted = |estimate| {
-        fs.open_files.low_estimates.note(call, &node, &estimate);
+        fs.open_files.estimates.note_shown(&node, &estimate);
         estimate
     };
     match need_of(fs, stat, is_open) {
@@ -114,10 +113,11 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
 
 /// Returns the size that this call of a program needs.
 fn need_of(fs: &Fs, stat: &Stat<'_>, is_open: bool) -> SizeNeed {
+    let is_own =
+        |handle: &Handle| handle.ino == stat.ino && handle.opener.is_watched_in(stat.caller.thread());
+    let has_open = || fs.open_files.handles.first(is_own).is_some();
     match SizeNeed::of(stat.caller) {
-        SizeNeed::ExactOrNone if fs.open_files.openers.has_open(stat.caller, stat.ino) => {
-            SizeNeed::ExactOrNone
-        }
+        SizeNeed::ExactOrNone if has_open() => SizeNeed::ExactOrNone,
         _ if stat.purpose == Purpose::SeekFromEnd => SizeNeed::Exact,
         // With `less < log`, a shell has opened the file.
         SizeNeed::ExactOrNone if is_open && !has_no_input_file(stat.caller) => SizeNeed::Exact,
@@ -127,7 +127,7 @@ fn need_of(fs: &Fs, stat: &Stat<'_>, is_open: bool) -> SizeNeed {
 }
 
 fn exact_size(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>, node: &Node) -> Result<Option<u64>, FsError> {
-    SizeRequest { fs, call, node, caller: stat.caller, ino: stat.ino, is_wanted: stat.is_wanted }.answer()
+    SizeRequest { fs, call, node, caller: stat.caller, ino: stat.ino }.answer()
 }
 
 /// Answers a program that shows sizes. It downloads no records.
@@ -167,8 +167,7 @@ fn estimate_for_copy(
     if attributes.is_sized || !may_be_large || is_named_tail(stat.caller) {
         return estimates::estimated(call, node, attributes, None);
     }
-    let sampling = if stat.purpose == Purpose::Library { Sampling::Local } else { Sampling::Anywhere };
-    let forecast = Forecast::of(fs, call, node, sampling);
+    let forecast = Forecast::of(fs, call, node, Sampling::Anywhere);
     attributes.set_size(forecast.and_then(|forecast| finish_measuring(fs, call, stat, node, forecast)));
     attributes = estimate_from(fs, call, node, attributes, forecast);
     if attributes.is_sized || attributes.size == 0 {
@@ -180,8 +179,8 @@ fn estimate_for_copy(
     // With an odd number of pages, larger reads don't end at the estimate by chance. See `cut_copies`.
     attributes.size = attributes.size.max(least) | PAGE;
     // An earlier answer may raise the estimate.
-    attributes = fs.open_files.reported_sizes.answer_stat(stat.caller, attributes);
-    fs.open_files.cut_copies.note_estimate(stat.caller, node, attributes.size);
+    attributes = fs.open_files.reported_sizes.answer_stat(stat.caller.thread(), attributes);
+    fs.open_files.estimates.note_for_copy(stat.caller.thread(), node, attributes.size);
     attributes
 }
 
@@ -218,7 +217,7 @@ pub(crate) fn unmeasured(
         None => current::is_current(call, &fs.open_files.handles, &node),
     };
     if (is_tail || fs.names.inodes.opens(ino) == 0) && !is_offline && !is_current()? {
-        return Err(FsError::UnknownHandle);
+        return Err(FsError::Renewed);
     }
     let mut attributes = match stat::attributes(fs, call, ino, &node, Effort::Bytes(CHEAP_BYTES)) {
         Err(gone) => return stat_of_deleted(fs, call, ino, &node).ok_or(gone),

@@ -3,12 +3,13 @@
 use std::cell::LazyCell;
 use std::time::{Duration, Instant};
 
+use crate::caller::Caller;
+use crate::fs::attributes::estimates;
 use crate::fs::attributes::forecast::Forecast;
 use crate::fs::attributes::profiles::Sampling;
-use crate::fs::attributes::{callers, estimates};
 use crate::fs::call::Call;
 use crate::fs::content::opening;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::log_ends::program::is_named_tail;
 use crate::fs::metrics::requests::{Requests, WaitsFor};
 use crate::fs::mounted::Fs;
@@ -16,8 +17,7 @@ use crate::fs::names::node::{AllItem, Item, Node};
 use crate::fs::names::paths::path_of;
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::measuring::Measurable;
-use crate::fs::open_files::waiting::IsWanted;
-use crate::threads::allowance;
+use crate::log::retry::retry_if_overtaken;
 use crate::view::scope::Effort;
 
 /// How much more of a file is downloaded after its caller has gone, at most.
@@ -33,9 +33,8 @@ pub(super) struct SizeRequest<'a> {
     pub(super) fs: &'a Fs,
     pub(super) call: &'a Call<'a>,
     pub(super) node: &'a Node,
-    pub(super) caller: u32,
+    pub(super) caller: &'a Caller,
     pub(super) ino: u64,
-    pub(super) is_wanted: IsWanted<'a>,
 }
 
 impl SizeRequest<'_> {
@@ -54,14 +53,16 @@ impl SizeRequest<'_> {
         let content = open.map_or_else(|| opening::content(fs, call, ino, node), Ok)?;
         let report = self.reporter();
         match &content {
-            Content::Bytes(text) => return Ok(Some(fs.open_files.reported_sizes.promise(caller, ino, text))),
+            Content::Bytes(text) => {
+                return Ok(Some(fs.open_files.reported_sizes.promise(caller.thread(), ino, text)));
+            }
             Content::Manifest(_) => return self.manifest_size(&content).map(Some),
             _ if !fs.source.read_cost().is_far() => self.measure(&content, &report)?,
             // A download runs in the request's own thread, so that it ends with its caller.
             _ => self.download(&content, &report)?,
         }
         // This adds the records that came meanwhile, or meets the error at which the measurement has ended.
-        retry_if_transactions_changed(|| Ok(content.size(Effort::All)?))
+        Ok(retry_if_overtaken(|| content.size(Effort::All))?)
     }
 
     /// Returns a function that reports the progress. The wait is listed from its first call until it is dropped.
@@ -69,8 +70,10 @@ impl SizeRequest<'_> {
         let Self { fs, call, node, caller, .. } = *self;
         let began = Instant::now();
         let wait = LazyCell::new(move || {
-            let program = callers::shown_name_of(caller)
-                .map_or_else(|| "an unknown program".to_owned(), |name| format!("{name} (pid {caller})"));
+            let program = caller.name().map_or_else(
+                || "an unknown program".to_owned(),
+                |name| format!("{name} (pid {})", caller.thread()),
+            );
             let path =
                 path_of(call, node).unwrap_or_else(|| format!("a file in {}", node.directory_in_messages()));
             fs.open_files.size_waits.begin(&program, &path)
@@ -78,7 +81,7 @@ impl SizeRequest<'_> {
         move |sampling| {
             let forecast = Forecast::of(fs, call, node, sampling);
             let rest_stored = forecast.map_or(0, |forecast| forecast.rest_stored);
-            allowance::expect(|| rest_stored);
+            caller.expect_download(|| rest_stored);
             let (done, expected) = match forecast {
                 Some(Forecast { measured, rest, .. }) => (measured, measured.saturating_add(rest)),
                 None => (fs.contents.progress(node).len, estimates::estimate(call, node).unwrap_or(0)),
@@ -94,15 +97,18 @@ impl SizeRequest<'_> {
 
     /// Measures a file of a local source in the background.
     fn measure(&self, content: &Content, report: &dyn Fn(Sampling)) -> Result<(), FsError> {
-        let Self { fs, caller, ino, is_wanted, .. } = *self;
+        let Self { fs, caller, ino, .. } = *self;
         let measurement =
             fs.open_files.measuring.begin(ino, &fs.data_directory_of(ino), Measurable::File(content.clone()));
         let overdue = Instant::now() + fs.options.reading.measure_wait;
         let mut deadline = overdue.min(Instant::now() + REPORT_INTERVAL);
-        while !fs.waiting(is_wanted).wait_for(&measurement, WaitsFor::Size, Some(deadline)) {
-            let has_last_size = fs.open_files.reported_sizes.last_exact(caller, ino).is_some();
-            if !is_wanted() || has_last_size && Instant::now() >= overdue {
-                return Err(given_up());
+        while !fs.waiting(caller).wait_for(&measurement, WaitsFor::Size, Some(deadline)) {
+            let has_last_size = fs.open_files.reported_sizes.last_exact(caller.thread(), ino).is_some();
+            if !caller.is_waiting() {
+                return Err(FsError::Abandoned);
+            }
+            if has_last_size && Instant::now() >= overdue {
+                return Err(FsError::SizeOverdue);
             }
             // A report reads the source, and a follower must get its last size in time even if the disk hangs.
             if !has_last_size {
@@ -115,9 +121,10 @@ impl SizeRequest<'_> {
 
     /// Downloads the rest of a file in steps, as long as the caller waits.
     fn download(&self, content: &Content, report: &dyn Fn(Sampling)) -> Result<(), FsError> {
-        let Self { fs, call, node, caller, ino, is_wanted } = *self;
+        let Self { fs, call, node, caller, ino } = *self;
         let _wait = Requests::of_process().waits(WaitsFor::Size);
-        let last_size = fs.open_files.reported_sizes.last_exact(caller, ino).map_or(0, |last| last.size);
+        let last_size =
+            fs.open_files.reported_sizes.last_exact(caller.thread(), ino).map_or(0, |last| last.size);
         let from = last_size.max(fs.contents.progress(node).len);
         let is_follower = last_size > 0 || fs.open_files.end_readers.contains(ino);
         let has_limit = fs.options.reading.download_limit.is_some();
@@ -130,8 +137,8 @@ impl SizeRequest<'_> {
             if content.read(call, from + done, 1)?.is_empty() {
                 return Ok(());
             }
-            if !is_wanted() {
-                return Err(given_up());
+            if !caller.is_waiting() {
+                return Err(FsError::Abandoned);
             }
             if done == LONG_DOWNLOAD && node.is_log() && !is_follower && is_named_tail(caller) {
                 let directory = node.directory_in_messages();
@@ -145,16 +152,12 @@ impl SizeRequest<'_> {
     /// Generates a manifest to its end, as long as the caller waits.
     fn manifest_size(&self, manifest: &Content) -> Result<u64, FsError> {
         let mut size = 0;
-        while (self.is_wanted)() {
+        while self.caller.is_waiting() {
             match manifest.read(self.call, size, usize::MAX)?.len() {
                 0 => return Ok(size),
                 len => size += len as u64,
             }
         }
-        Err(given_up())
+        Err(FsError::Abandoned)
     }
-}
-
-fn given_up() -> FsError {
-    FsError::Source { path: "measuring a file".to_owned(), source: std::io::ErrorKind::TimedOut.into() }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use indicatif::HumanBytes;
 use parking_lot::Mutex;
 
-use crate::threads::allowance::CHEAP_PATHS;
+use crate::caller::CHEAP_PATHS;
 use crate::units::printable::Printable;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(60);

@@ -18,20 +18,19 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
-use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::caller::{Caller, ThreadId};
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::{ReadMode, grows};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::open_files::handles::{Content, Handle, Read};
-use crate::fs::open_files::waiting::IsWanted;
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -75,7 +74,7 @@ struct KernelSize {
     /// Set from the first `open` to the last `release`.
     open: Option<Box<OpenFile>>,
     /// A text whose size a thread got before opening the file.
-    promised: Option<(u32, Arc<Vec<u8>>)>,
+    promised: Option<(ThreadId, Arc<Vec<u8>>)>,
 }
 
 #[derive(Debug)]
@@ -85,10 +84,8 @@ struct OpenFile {
     opened: Instant,
     /// The handles that read through the page cache.
     copies: Vec<u64>,
-    /// The open handles, with the threads that have opened them.
-    openers: Vec<(u64, u32)>,
     /// The last answer with an exact size that each thread got while the file was open.
-    exact: HashMap<u32, Attributes>,
+    exact: HashMap<ThreadId, Attributes>,
 }
 
 /// The size and the last byte that the mount finds for a file during `open`.
@@ -118,8 +115,12 @@ impl ReportedSizes {
         }
         let known = first.known.filter(|size| first.last_byte.is_some() || *size <= file.answered);
         let open = file.open.get_or_insert_with(|| {
-            let (copies, openers, exact) = Default::default();
-            Box::new(OpenFile { raise_at: None, opened: Instant::now(), copies, openers, exact })
+            Box::new(OpenFile {
+                raise_at: None,
+                opened: Instant::now(),
+                copies: Vec::new(),
+                exact: HashMap::new(),
+            })
         });
         // A copy relies on the size that the kernel has.
         if !open.copies.is_empty() {
@@ -134,14 +135,9 @@ impl ReportedSizes {
         })
     }
 
-    /// Notes the thread that has opened a handle. Sizes that it got for handles which it has closed don't count any more.
-    pub(crate) fn note_opener(&self, ino: u64, handle: u64, thread: u32) {
-        self.with_open(ino, |open| {
-            if open.openers.iter().all(|(_, opener)| *opener != thread) {
-                open.exact.remove(&thread);
-            }
-            open.openers.push((handle, thread));
-        });
+    /// Drops the exact size that a thread has got for a file which it has closed since.
+    pub(crate) fn forget_exact(&self, thread: ThreadId, ino: u64) {
+        self.with_open(ino, |open| open.exact.remove(&thread));
     }
 
     /// Notes the answer to a look-up or to `setattr`. No program sees an unknown size in it, since the kernel asks for
@@ -151,12 +147,11 @@ impl ReportedSizes {
     }
 
     /// Notes the answer to a `stat` of the thread `caller`.
-    pub(super) fn answer_stat(&self, caller: u32, attributes: Attributes) -> Attributes {
+    pub(super) fn answer_stat(&self, caller: ThreadId, attributes: Attributes) -> Attributes {
         if attributes.is_sized {
             self.with_open(attributes.ino, |open| {
                 if open.exact.len() >= MOST_CALLERS {
-                    open.exact
-                        .retain(|thread, _| Path::new(&format!("/proc/{thread}")).exists() || *thread == 0);
+                    open.exact.retain(|thread, _| thread.exists() || !thread.is_known());
                 }
                 open.exact.insert(caller, attributes)
             });
@@ -186,7 +181,7 @@ impl ReportedSizes {
     }
 
     /// Returns the last answer with an exact size that `caller` got while the file was open.
-    pub(in crate::fs) fn last_exact(&self, caller: u32, ino: u64) -> Option<Attributes> {
+    pub(in crate::fs) fn last_exact(&self, caller: ThreadId, ino: u64) -> Option<Attributes> {
         self.with_open(ino, |open| open.exact.get(&caller).copied())?
     }
 
@@ -197,7 +192,7 @@ impl ReportedSizes {
 
     /// Keeps `text` for the next `open` by `caller`, unless an earlier one is kept. Returns the size of the kept text.
     /// Texts such as `metrics` would otherwise have another size by then.
-    pub(super) fn promise(&self, caller: u32, ino: u64, text: &Arc<Vec<u8>>) -> u64 {
+    pub(super) fn promise(&self, caller: ThreadId, ino: u64, text: &Arc<Vec<u8>>) -> u64 {
         let mut files = self.files.lock();
         let promised = &mut files.entry(ino).or_default().promised;
         promised.take_if(|(thread, _)| *thread != caller);
@@ -205,7 +200,7 @@ impl ReportedSizes {
     }
 
     /// Returns the text that was kept for `caller`.
-    pub(crate) fn take_promised(&self, caller: u32, ino: u64) -> Option<Content> {
+    pub(crate) fn take_promised(&self, caller: ThreadId, ino: u64) -> Option<Content> {
         let promised = self.files.lock().get_mut(&ino)?.promised.take_if(|(thread, _)| *thread == caller);
         promised.map(|(_, text)| Content::Bytes(text))
     }
@@ -252,10 +247,7 @@ impl ReportedSizes {
 
     /// Notes that a handle was closed. `opens` counts the file's other handles.
     pub(crate) fn released(&self, ino: u64, handle: u64, opens: impl FnOnce() -> u64) {
-        self.with_open(ino, |open| {
-            open.copies.retain(|copy| *copy != handle);
-            open.openers.retain(|(opened, _)| *opened != handle);
-        });
+        self.with_open(ino, |open| open.copies.retain(|copy| *copy != handle));
         // Counted under the lock, since another program may be opening the file.
         if let Some(file) = self.files.lock().get_mut(&ino).filter(|_| opens() == 0) {
             file.open = None;
@@ -339,10 +331,9 @@ impl ReportedSizes {
         file: &Copied<'_>,
         at: u64,
         len: usize,
-        is_wanted: IsWanted<'_>,
     ) -> Result<Read, FsError> {
         self.raise_size_before(file, at, len)?;
-        let mut read = (file.read)(at, len, is_wanted)?;
+        let mut read = (file.read)(at, len, file.caller)?;
         if let (Read::Bytes(bytes), Some(before)) = (&read, at.checked_sub(1))
             && bytes.is_empty()
             && file.byte_at(before)?.is_none()
@@ -352,7 +343,7 @@ impl ReportedSizes {
         // A read also ends early before damage, which only the next read reports, and after each generated line of a manifest.
         while let Read::Bytes(bytes) = &mut read
             && (1..len).contains(&bytes.len())
-            && let Read::Bytes(more) = (file.read)(at + bytes.len() as u64, len - bytes.len(), is_wanted)?
+            && let Read::Bytes(more) = (file.read)(at + bytes.len() as u64, len - bytes.len(), file.caller)?
             && !more.is_empty()
         {
             more.iter().for_each(|piece| bytes.own().extend_from_slice(piece));
@@ -365,7 +356,7 @@ impl ReportedSizes {
     /// # Errors
     /// If the next part of the file can't be read: the copy must fail rather than end there.
     fn raise_size_before(&self, file: &Copied<'_>, at: u64, len: usize) -> Result<(), FsError> {
-        let (ino, handle) = (file.handle.ino, file.number);
+        let (ino, handle) = (file.handle.ino, file.handle.number);
         let unfinished = self.with_open(ino, |open| {
             if !open.copies.contains(&handle) {
                 open.copies.push(handle);
@@ -403,19 +394,19 @@ fn beyond_the_end() -> FsError {
     FsError::Unknown { reason: "the kernel reads ahead beyond the end of a file".to_owned() }
 }
 
-/// Reads an open file: position, length, and whether the caller still waits.
-type ReadAt<'a> = &'a dyn Fn(u64, usize, IsWanted<'_>) -> Result<Read, FsError>;
+/// Reads an open file: position, length, and the caller.
+type ReadAt<'a> = &'a dyn Fn(u64, usize, &Caller) -> Result<Read, FsError>;
 
 /// An open file that a program copies through the page cache.
 pub(crate) struct Copied<'a> {
-    pub(crate) number: u64,
     pub(crate) handle: &'a Handle,
+    pub(crate) caller: &'a Caller,
     pub(crate) read: ReadAt<'a>,
 }
 
 impl Copied<'_> {
     fn byte_at(&self, at: u64) -> Result<Option<u8>, FsError> {
-        match (self.read)(at, 1, &|| true)? {
+        match (self.read)(at, 1, &self.caller.clone().detached())? {
             Read::Bytes(bytes) => Ok(first_byte(&bytes)),
             Read::Waits(..) => Ok(None),
         }
@@ -425,7 +416,7 @@ impl Copied<'_> {
     fn end_behind(&self, at: u64) -> Result<u64, FsError> {
         let mut end = at;
         loop {
-            match (self.read)(end, STEP as usize, &|| true)? {
+            match (self.read)(end, STEP as usize, &self.caller.clone().detached())? {
                 Read::Bytes(bytes) if !bytes.is_empty() => end += bytes.len() as u64,
                 _ => return Ok(end),
             }
@@ -442,6 +433,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::fs::open_files::opener::Opener;
 
     #[test]
     fn a_file_is_opened_without_its_cached_pages_if_a_zero_has_raised_its_size() {
@@ -453,6 +445,8 @@ mod tests {
             let page_cache = stored.clone();
             sizes.raise_by(move |_, _, bytes| page_cache.lock().extend_from_slice(bytes));
             let handle = Handle {
+                number: 1,
+                opener: Arc::new(Opener::new(ThreadId::UNKNOWN)),
                 ino: 2,
                 node: Arc::new(Node::Readme),
                 content: Content::Bytes(Arc::default()),

@@ -94,7 +94,7 @@ fn attributes_once(
             let path = source_files::path_of(call, key, name)?;
             let meta = files::lstat(&path).map_err(|_| FsError::NotFound)?;
             if meta.id != *id {
-                return Err(FsError::UnknownHandle);
+                return Err(FsError::Renewed);
             }
             attributes.size = meta.len();
             attributes.blocks = meta.blocks;

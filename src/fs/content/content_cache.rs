@@ -269,7 +269,7 @@ impl ContentCache {
         };
         let partition = call.partition(key)?;
         if partition.generation()? != *generation {
-            return Err(FsError::UnknownHandle);
+            return Err(FsError::Renewed);
         }
         if let Some(content) = self.get(node) {
             return if *offset < partition.start()? { Err(FsError::NotFound) } else { Ok(content) };
@@ -314,7 +314,7 @@ impl ContentCache {
     /// Returns the merged records of a file. All programs that have it open share them.
     ///
     /// # Errors
-    /// [`FsError::UnknownHandle`] if the partitions have changed.
+    /// [`FsError::Renewed`] if the partitions have changed.
     pub(crate) fn merged(
         &self,
         call: &Call<'_>,
@@ -354,7 +354,7 @@ impl ContentCache {
     /// Returns the dump of a file. All programs that have it open share it.
     ///
     /// # Errors
-    /// [`FsError::UnknownHandle`] if another file has the same name now.
+    /// [`FsError::Renewed`] if another file has the same name now.
     pub(crate) fn dump(
         &self,
         call: &Call<'_>,
@@ -373,7 +373,7 @@ impl ContentCache {
         }
         let (path, meta) = source_files::find(call, key, &dump.name)?;
         if meta.id != dump.id {
-            return Err(FsError::UnknownHandle);
+            return Err(FsError::Renewed);
         }
         let name = dump.name.to_string_lossy().into_owned();
         let kind = Kind::of(&name).ok_or(FsError::NotFound)?;
@@ -400,7 +400,7 @@ impl ContentCache {
 /// Fails if segments were replaced since the look-up. Call it after creating a file, which notices later changes itself.
 fn check_generation(snapshot: &Snapshot, generation: u64) -> Result<(), FsError> {
     let is_same = snapshot.generation()? == generation && snapshot.partition.generation() == generation;
-    if is_same { Ok(()) } else { Err(FsError::UnknownHandle) }
+    if is_same { Ok(()) } else { Err(FsError::Renewed) }
 }
 
 #[cfg(test)]
@@ -458,7 +458,7 @@ mod tests {
         replace_first_segment(directory.path());
         assert_ne!(merging::stamp(&fs.call().partitions(key).unwrap()).unwrap(), records.stamp);
         let made = fs.contents.merged(&call, &fs.open_files.handles, key, records);
-        assert!(matches!(made, Err(FsError::UnknownHandle)), "{made:?}");
+        assert!(matches!(made, Err(FsError::Renewed)), "{made:?}");
     }
 
     #[test]

@@ -31,7 +31,7 @@ struct GeneratedLines {
 
 impl ManifestText {
     /// Lists the files of the source as they are now.
-    pub(crate) fn from_source(call: &Call<'_>, form: Form) -> Self {
+    pub(crate) fn new(call: &Call<'_>, form: Form) -> Self {
         let options = &call.options;
         let links = if options.reading.follow_symlinks { Links::Followed } else { Links::Listed };
         let left = call.source.paths().into_iter().flat_map(|path| manifest::list(path, links)).collect();

@@ -39,7 +39,7 @@ pub(crate) fn resolved(
 ) -> Result<(Vec<Rc<Snapshot>>, AllRecords), FsError> {
     let partitions = call.partitions(key)?;
     if stamp(&partitions)? != records.stamp {
-        return Err(FsError::UnknownHandle);
+        return Err(FsError::Renewed);
     }
     let mut found = records.clone();
     if records.begins_at_opening() {

@@ -33,7 +33,7 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
     current::confirm_ends(call, node)?;
     current::check_in_place_changes(call, node)?;
     if gaps::compare_uploads(call, node)? || !current::is_current(call, handles, node)? {
-        return Err(FsError::UnknownHandle);
+        return Err(FsError::Renewed);
     }
     if let Node::Of(key, Item::Number(number)) = node {
         offsets::check_gaps(call, key, *number)?;
@@ -75,12 +75,12 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
             let (file, metadata) =
                 files::open_with_stat(&path).map_err(|error| LogError::io(&path, "open", error))?;
             if metadata.id != *id {
-                return Err(FsError::UnknownHandle);
+                return Err(FsError::Renewed);
             }
             Content::Source(Arc::new(file))
         }
         Node::ControlFile(ControlFile::Manifest(form)) => {
-            Content::Manifest(Arc::new(ManifestText::from_source(call, *form)))
+            Content::Manifest(Arc::new(ManifestText::new(call, *form)))
         }
         _ => match fs.contents.shared_file(call, handles, node)? {
             Some(Content::Merged(merged)) => merged.note_opening().map(|()| Content::Merged(merged))?,

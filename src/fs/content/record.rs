@@ -42,7 +42,7 @@ impl RecordContent {
             RecordForm::Key => memory::copy(record.key.unwrap_or_default()),
             RecordForm::Json => {
                 let renderer = view.renderer.of_format(key.shown(Format::Jsonl)).0;
-                Ok(record_json::render_labelled(renderer, record, place, label_of(view, record, place)))
+                Ok(record_json::render(renderer, record, place, label_of(view, record, place)))
             }
             RecordForm::Rendered(Format::Log) => memory::copy(place.batch.bytes),
             RecordForm::Rendered(Format::Dump) => dump_of(place),

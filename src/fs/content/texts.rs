@@ -49,12 +49,7 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
                     info::OpenElsewhere::Unknown
                 }
             };
-            info::render_asking(
-                &snapshot,
-                &TopicDetails { id, configs: &configs },
-                (&ids, &elsewhere),
-                *json,
-            )?
+            info::render(&snapshot, &TopicDetails { id, configs: &configs }, (&ids, &elsewhere), *json)?
         }
         Node::Of(key, Item::Problems) => {
             schemas::try_decoding(call, key)?;

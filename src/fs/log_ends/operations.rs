@@ -3,9 +3,9 @@
 use std::ffi::OsStr;
 use std::sync::Arc;
 
-use crate::fs::attributes::caching::ReadMode;
+use crate::caller::Caller;
 use crate::fs::call::Call;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::log_ends::options::TailOptions;
 use crate::fs::log_ends::program;
@@ -15,7 +15,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::{current, deferred, grammar};
 use crate::fs::open_files::handles::{Content, Handle};
-use crate::fs::open_files::waiting::IsWanted;
+use crate::log::retry::retry_if_overtaken;
 use crate::view::error::ViewError;
 use crate::view::files::ahead::Reader;
 use crate::view::scope::{CHEAP_BYTES, Effort};
@@ -27,21 +27,20 @@ impl Fs {
             && self.names.inodes.get(parent).is_ok_and(|parent| matches!(*parent, Node::Partition(_)))
     }
 
-    /// Whether the thread `caller` needs an inode of its own for a name.
-    pub(in crate::fs) fn needs_own_inode(&self, caller: u32, parent: u64, name: &OsStr) -> bool {
+    /// Whether the caller needs an inode of its own for a name.
+    pub(in crate::fs) fn needs_own_inode(&self, caller: &Caller, parent: u64, name: &OsStr) -> bool {
         self.names_log(parent, name) && program::options_of(caller).is_some()
     }
 
     /// Opens the end of a log for `tail`. `None` for other programs and files.
     pub(in crate::fs) fn open_log_end(
         &self,
-        caller: u32,
+        caller: &Caller,
         ino: u64,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<Option<(u64, ReadMode)>, FsError> {
+    ) -> Result<Option<Arc<Handle>>, FsError> {
         // Only `/proc/PID/fd` leads to such an inode again.
         if self.open_files.end_readers.contains(ino) {
-            return Err(FsError::UnknownHandle);
+            return Err(FsError::Renewed);
         }
         let inodes = &self.names.inodes;
         let log = inodes.get(ino)?;
@@ -50,13 +49,13 @@ impl Fs {
         let call = self.call();
         let (shown_ino, (node, content)) = match self.followed_log(caller, &log) {
             Some((shown_ino, open)) => (shown_ino, (open.node.clone(), open.content.clone())),
-            None => (inodes.number(&log), self.find_end(&call, &log, options, is_wanted)?),
+            None => (inodes.number(&log), self.find_end(&call, &log, options, caller)?),
         };
         inodes.replace(ino, node.clone());
-        let (handle, read_mode) = self.add_handle(&call, ino, node, content);
-        let reader = EndReader { thread: caller, handle, log, shown_ino, is_undecided: options.reopens };
+        let handle = self.add_handle(&call, caller, ino, node, content);
+        let reader = EndReader { handle: handle.number, log, shown_ino, is_undecided: options.reopens };
         self.open_files.end_readers.add(ino, reader);
-        Ok(Some((handle, read_mode)))
+        Ok(Some(handle))
     }
 
     fn find_end(
@@ -64,12 +63,12 @@ impl Fs {
         call: &Call<'_>,
         node: &Node,
         options: TailOptions,
-        is_wanted: IsWanted<'_>,
+        caller: &Caller,
     ) -> Result<(Arc<Node>, Content), FsError> {
         let log = self.log_at(node).ok_or(FsError::NotFound)?;
         current::confirm_ends(call, node)?;
         current::check_in_place_changes(call, node)?;
-        let end = match log.end_for(call, options, is_wanted) {
+        let end = match log.end_for(call, options, caller) {
             // With `on_damage=error`, the program's own reads decide whether the damage concerns it.
             Err(FsError::View(ViewError::Damaged { .. })) => log.whole(call)?,
             end => end?,
@@ -80,7 +79,7 @@ impl Fs {
 
     /// Returns the inode number that `tail` sees for a log. It stays the same while the open file can be read on. Otherwise
     /// `tail -F` would print the whole log again whenever retention deletes a segment.
-    pub(in crate::fs) fn number_of_log_end(&self, caller: u32, ino: u64) -> Option<u64> {
+    pub(in crate::fs) fn number_of_log_end(&self, caller: &Caller, ino: u64) -> Option<u64> {
         let node = deferred::is_provisional(ino).then(|| self.names.inodes.get(ino).ok())??;
         match self.open_files.end_readers.get(ino) {
             Some(reader) => Some(reader.shown_ino),
@@ -89,11 +88,15 @@ impl Fs {
     }
 
     /// Returns the file that `caller` has open under the name of `log` and can read on, with the inode number that it sees.
-    fn followed_log(&self, caller: u32, log: &Node) -> Option<(u64, Arc<Handle>)> {
-        let reader = self.open_files.end_readers.first_of(caller, log).filter(|_| log.is_log())?;
-        let open = self.open_files.handles.get(reader.handle).ok()?;
-        retry_if_transactions_changed(|| Ok(open.content.size(Effort::Bytes(CHEAP_BYTES))?)).ok()?;
-        Some((reader.shown_ino, open))
+    fn followed_log(&self, caller: &Caller, log: &Node) -> Option<(u64, Arc<Handle>)> {
+        let own = |reader: EndReader| {
+            let open = self.open_files.handles.get(reader.handle).ok()?;
+            (open.opener.thread == caller.thread()).then_some((reader.shown_ino, open))
+        };
+        let readers = log.is_log().then(|| self.open_files.end_readers.of_name(log))?;
+        let (shown_ino, open) = readers.into_iter().find_map(own)?;
+        retry_if_overtaken(|| open.content.size(Effort::Bytes(CHEAP_BYTES))).ok()?;
+        Some((shown_ino, open))
     }
 
     /// Notes that a program seeks from the end of an open file.
@@ -114,8 +117,15 @@ impl Fs {
             let node = Arc::new(whole.node);
             self.names.inodes.replace(open.ino, node.clone());
             let counts = open.counts.clone();
-            let handle = Handle { node, content: whole.content, reader: Reader::default(), counts, ..*open };
-            self.open_files.handles.replace(number, handle);
+            let handle = Handle {
+                node,
+                content: whole.content,
+                reader: Reader::default(),
+                counts,
+                opener: open.opener.clone(),
+                ..*open
+            };
+            self.open_files.handles.replace(handle);
         }
         self.open_files.end_readers.decide(open.ino);
         self.open_files.handles.get(number)

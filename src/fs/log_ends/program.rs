@@ -1,13 +1,14 @@
 //! Recognises the `tail` of GNU, busybox and uutils. Any program can have that name, so its executable has to prove it.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 
 use memchr::memmem;
 use parking_lot::Mutex;
 
-use crate::fs::attributes::callers::{name_of, proc_text, usual_name};
+use crate::caller::{Caller, ThreadId};
+use crate::fs::attributes::callers::{name_of, usual_name};
 use crate::fs::log_ends::options::TailOptions;
 
 /// The executable with all of uutils' programs is smaller.
@@ -26,56 +27,56 @@ type ExecutableId = (u64, u64, i64, i64);
 /// A real `tail`. It starts no other program, so its options hold until it ends.
 #[derive(Debug)]
 struct KnownTail {
-    thread: u32,
-    /// Reading this fails once the thread has ended, even if another one has its id by then.
+    thread: ThreadId,
+    /// See [`ThreadId::open_name`].
     proc_file: File,
     options: Option<TailOptions>,
 }
 
 impl KnownTail {
-    fn of(thread: u32) -> Option<Self> {
-        let options = with_tail_arguments(thread, TailOptions::parse)?;
+    fn of(caller: &Caller) -> Option<Self> {
+        let thread = caller.thread();
+        let options = with_tail_arguments(caller, TailOptions::parse)?;
         let maker = maker_of(thread)?;
         // uutils follows by inotify, and growth is reported only for the inode that all programs share.
         let options = options.filter(|options| maker != Maker::Uutils || !options.follows);
-        Some(Self { thread, proc_file: File::open(format!("/proc/{thread}/comm")).ok()?, options })
+        Some(Self { thread, proc_file: thread.open_name().ok()?, options })
     }
 
-    fn is(&self, thread: u32) -> bool {
+    fn is(&self, thread: ThreadId) -> bool {
         self.thread == thread && self.proc_file.read_at(&mut [0], 0).is_ok()
     }
 }
 
-/// Returns the options of the thread `caller`, if it is a `tail` that needs only the end of its files.
-pub(super) fn options_of(caller: u32) -> Option<TailOptions> {
+/// Returns the options of the caller, if it is a `tail` that needs only the end of its files.
+pub(super) fn options_of(caller: &Caller) -> Option<TailOptions> {
     /// `tail */log` asks several times for each partition, and its command line names all of them.
     static LAST: Mutex<Option<KnownTail>> = Mutex::new(None);
-    if let Some(known) = LAST.lock().as_ref().filter(|known| known.is(caller)) {
+    if let Some(known) = LAST.lock().as_ref().filter(|known| known.is(caller.thread())) {
         return known.options;
     }
     let known = KnownTail::of(caller)?;
     LAST.lock().insert(known).options
 }
 
-pub(in crate::fs) fn is_named_tail(caller: u32) -> bool {
+pub(in crate::fs) fn is_named_tail(caller: &Caller) -> bool {
     with_tail_arguments(caller, |_| ()).is_some()
 }
 
-/// Whether the thread `caller` is a `tail` that opens its names again while it follows them. The `tail` of uutils never does.
-pub(in crate::fs) fn follows_names(caller: u32) -> bool {
+/// Whether the caller is a `tail` that opens its names again while it follows them. The `tail` of uutils never does.
+pub(in crate::fs) fn follows_names(caller: &Caller) -> bool {
     let reopens = |word: &&str| match word.strip_prefix("--") {
         Some(long) => long.starts_with("ret") || long.starts_with('f') && long.contains("=n"),
         None => word.starts_with('-') && word.contains('F'),
     };
     with_tail_arguments(caller, |arguments| arguments.iter().take_while(|word| **word != "--").any(reopens))
-        .is_some_and(|reopens| reopens && maker_of(caller) != Some(Maker::Uutils))
+        .is_some_and(|reopens| reopens && maker_of(caller.thread()) != Some(Maker::Uutils))
 }
 
-/// Calls `work` with the arguments of the thread `caller`, if it was started as `tail`.
-fn with_tail_arguments<T>(caller: u32, work: impl FnOnce(&[&str]) -> T) -> Option<T> {
-    name_of(caller).filter(|name| matches!(name.as_str(), "tail" | "busybox" | "coreutils"))?;
-    let line = proc_text(caller, "cmdline")?;
-    let words = Vec::from_iter(line.split_terminator('\0'));
+/// Calls `work` with the arguments of the caller, if it was started as `tail`.
+fn with_tail_arguments<T>(caller: &Caller, work: impl FnOnce(&[&str]) -> T) -> Option<T> {
+    name_of(caller).filter(|name| matches!(*name, "tail" | "busybox" | "coreutils"))?;
+    let words = caller.words()?;
     let (program, rest) = words.split_first()?;
     let (("tail", arguments)
     | ("busybox" | "coreutils", ["tail", arguments @ ..])
@@ -87,18 +88,17 @@ fn with_tail_arguments<T>(caller: u32, work: impl FnOnce(&[&str]) -> T) -> Optio
     Some(work(arguments))
 }
 
-/// Only root can open the executable of another user's process.
-fn maker_of(caller: u32) -> Option<Maker> {
+fn maker_of(thread: ThreadId) -> Option<Maker> {
     /// A script may start `tail` for each partition.
     static LAST: Mutex<Option<(ExecutableId, Option<Maker>)>> = Mutex::new(None);
-    let path = format!("/proc/{caller}/exe");
-    let stat = fs::metadata(&path).ok()?;
+    let file = thread.open_executable().ok()?;
+    let stat = file.metadata().ok()?;
     let id = (stat.dev(), stat.ino(), stat.ctime(), stat.ctime_nsec());
     if let Some((_, maker)) = LAST.lock().filter(|(last, _)| *last == id) {
         return maker;
     }
     let mut executable = Vec::new();
-    File::open(&path).ok()?.take(MAX_EXECUTABLE_BYTES).read_to_end(&mut executable).ok()?;
+    file.take(MAX_EXECUTABLE_BYTES).read_to_end(&mut executable).ok()?;
     let maker = maker_by_texts(&executable);
     *LAST.lock() = Some((id, maker));
     maker
@@ -127,8 +127,8 @@ mod tests {
             Command::new("tail").arg("-n3").stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
         // No pipe holds this much, so the program runs when the write returns.
         tail.stdin.as_ref().unwrap().write_all(&vec![b'\n'; 2 << 20]).unwrap();
-        assert_eq!(options_of(tail.id()).map(|options| options.lines), Some(3));
+        assert_eq!(options_of(&Caller::new(ThreadId(tail.id()))).map(|options| options.lines), Some(3));
         tail.wait().unwrap();
-        assert_eq!(options_of(tail.id()), None);
+        assert_eq!(options_of(&Caller::new(ThreadId(tail.id()))), None);
     }
 }

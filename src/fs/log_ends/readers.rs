@@ -13,7 +13,6 @@ pub(crate) struct EndReaders(Mutex<HashMap<u64, EndReader>>);
 
 #[derive(Debug, Clone)]
 pub(super) struct EndReader {
-    pub(super) thread: u32,
     pub(super) handle: u64,
     /// The whole log, as the look-up has found it.
     pub(super) log: Arc<Node>,
@@ -40,14 +39,14 @@ impl EndReaders {
         self.0.lock().remove(&ino);
     }
 
-    /// Returns the reader that a thread has opened first under the name of `log`.
-    pub(super) fn first_of(&self, thread: u32, log: &Node) -> Option<EndReader> {
-        let is_own = |reader: &&EndReader| {
-            reader.thread == thread
-                && reader.log.partition() == log.partition()
-                && reader.log.format() == log.format()
+    /// Returns the readers of the name of `log`, the oldest first.
+    pub(super) fn of_name(&self, log: &Node) -> Vec<EndReader> {
+        let has_name = |reader: &&EndReader| {
+            reader.log.partition() == log.partition() && reader.log.format() == log.format()
         };
-        self.0.lock().values().filter(is_own).min_by_key(|reader| reader.handle).cloned()
+        let mut readers = Vec::from_iter(self.0.lock().values().filter(has_name).cloned());
+        readers.sort_by_key(|reader| reader.handle);
+        readers
     }
 
     /// Notes that the program has the file that it wants.

@@ -2,13 +2,13 @@
 //!
 //! An offset may have no record, and a record any number of lines. So the lines are counted in the file that `tail` will read.
 
+use crate::caller::Caller;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::log_ends::options::TailOptions;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{Item, Node, PartitionKey, Records, RecordsKind};
 use crate::fs::open_files::handles::Content;
-use crate::fs::open_files::waiting::IsWanted;
 use crate::fs::{gaps, renewal};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
@@ -42,7 +42,7 @@ impl Log<'_> {
         self,
         call: &Call<'_>,
         mut options: TailOptions,
-        is_wanted: IsWanted<'_>,
+        caller: &Caller,
     ) -> Result<End, FsError> {
         if options.reopens && options.bytes > 0 {
             options.bytes = options.bytes.max(BLOCK_BYTES);
@@ -51,7 +51,7 @@ impl Log<'_> {
         call.retry_if_source_changed(|| {
             loop {
                 let end = self.last_offsets(call, offsets)?;
-                if end.is_whole || self.has_enough(call, &end.content, options, is_wanted)? {
+                if end.is_whole || self.has_enough(call, &end.content, options, caller)? {
                     return Ok(end);
                 }
                 offsets = offsets.saturating_mul(GROWTH);
@@ -88,14 +88,14 @@ impl Log<'_> {
         call: &Call<'_>,
         content: &Content,
         options: TailOptions,
-        is_wanted: IsWanted<'_>,
+        caller: &Caller,
     ) -> Result<bool, FsError> {
         let header_len = self.format.header().len() as u64;
         let mut len = 0;
         let mut newlines = 0;
         while len <= options.bytes || options.lines > 0 && newlines <= options.lines {
-            if !is_wanted() {
-                return Err(FsError::UnknownHandle);
+            if !caller.is_waiting() {
+                return Err(FsError::Abandoned);
             }
             let read = content.read(call, header_len + len, PIECE_BYTES)?;
             if read.is_empty() {

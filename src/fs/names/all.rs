@@ -101,7 +101,7 @@ pub(super) fn names(call: &Call<'_>, tails: &Tails, key: &AllKey) -> Result<Vec<
             match child(call, tails, key, &name) {
                 Ok(node) => names.push((name.into(), node)),
                 // Each of the other names would wait as long.
-                Err(error) if error.errno() == libc::ETIMEDOUT => return Err(error),
+                Err(error) if error.is_unanswered() => return Err(error),
                 Err(_) => {}
             }
         }

@@ -5,11 +5,11 @@
 
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
-use std::path::Path;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::caller::{Caller, ThreadId};
 use crate::fs::attributes::callers::name_of;
 use crate::fs::names::node::Node;
 
@@ -19,7 +19,7 @@ pub(super) const COPIER_PAUSE: Duration = Duration::from_secs(10);
 
 /// The name that each copying thread has looked up last.
 #[derive(Debug, Default)]
-pub(crate) struct Copiers(Mutex<HashMap<u32, CopiedName>>);
+pub(crate) struct Copiers(Mutex<HashMap<ThreadId, CopiedName>>);
 
 #[derive(Debug)]
 struct CopiedName {
@@ -30,16 +30,17 @@ struct CopiedName {
     renewed: Option<Node>,
 }
 
-pub(super) fn is_copier(thread: u32) -> bool {
-    name_of(thread).is_some_and(|program| COPIERS.contains(&program.as_str()))
+pub(super) fn is_copier(caller: &Caller) -> bool {
+    name_of(caller).is_some_and(|program| COPIERS.contains(&program))
 }
 
 impl Copiers {
-    /// Notes that a thread has found a file with this inode number under a name.
-    pub(crate) fn note(&self, thread: u32, name: (u64, &OsStr), node: &Node, number: u64) {
-        if !is_copier(thread) {
+    /// Notes that a caller has found a file with this inode number under a name.
+    pub(crate) fn note(&self, caller: &Caller, name: (u64, &OsStr), node: &Node, number: u64) {
+        if !is_copier(caller) {
             return;
         }
+        let thread = caller.thread();
         let (mut all, name) = (self.0.lock(), (name.0, name.1.to_owned()));
         let earlier = all.get(&thread).filter(|known| known.name == name);
         let first_number = earlier.map_or(number, |known| known.first_number);
@@ -49,11 +50,11 @@ impl Copiers {
 
     /// Drops the names of programs that have ended.
     pub(crate) fn forget_ended(&self) {
-        self.0.lock().retain(|thread, _| Path::new(&format!("/proc/{thread}")).exists());
+        self.0.lock().retain(|thread, _| thread.exists());
     }
 
     /// Returns the inode number that a thread sees for a node, unless that is the usual one.
-    pub(crate) fn number_of(&self, thread: u32, node: &Node) -> Option<u64> {
+    pub(crate) fn number_of(&self, thread: ThreadId, node: &Node) -> Option<u64> {
         let all = self.0.lock();
         all.get(&thread).filter(|known| known.renewed.as_ref() == Some(node)).map(|known| known.first_number)
     }

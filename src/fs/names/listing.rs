@@ -126,7 +126,7 @@ fn partition_names(resolver: &Resolver<'_>, key: &PartitionKey) -> Result<Vec<(O
     }
     let is_local = match resolver.call.partition(key)?.segments() {
         // The names of an unreadable partition exist too.
-        Err(LogError::Io { .. }) => false,
+        Err(LogError::Io { .. } | LogError::Stopped { .. }) => false,
         segments => segments?.last().is_none_or(|active| active.is_local()),
     };
     let of_topic = resolver.call.of_topic(&key.topic);

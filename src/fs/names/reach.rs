@@ -1,12 +1,12 @@
 //! Says how a name depends on the end of the log. That decides how fresh the end must be, and whether the kernel may cache the name.
 
+use crate::caller::Freshness;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::grammar::{ByOffset, HeadOrTail, OffsetExpr, README, RangeEnd};
 use crate::fs::names::node::{AllItem, Item, Node, Records};
 use crate::fs::names::{all, lookup, table};
 use crate::log::partition::ALL_OFFSETS;
-use crate::log::source::live::Freshness;
 use crate::opened::time_names::Unit;
 use crate::units::Offset;
 use crate::view::scope::Isolation;

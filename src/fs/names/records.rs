@@ -59,7 +59,7 @@ impl Fs {
         let mut latest = node.clone();
         call.retry_if_source_changed(|| {
             let records = latest.records(&call);
-            if matches!(records, Err(FsError::UnknownHandle)) {
+            if matches!(records, Err(FsError::Renewed)) {
                 latest = self.resolve_again(path, &latest)?;
             }
             records

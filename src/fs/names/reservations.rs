@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::caller::{Caller, ThreadId};
 use crate::fs::attributes::caching::NAME_TTL;
 use crate::fs::names::copiers::{COPIER_PAUSE, is_copier};
 use crate::fs::names::node::Node;
@@ -17,9 +18,9 @@ use crate::fs::names::node::Node;
 /// A program may look at a few files before it opens them, as `diff` does.
 const NAMES_OF_THREAD: usize = 4;
 
-/// The files that each thread is about to open. Programs that the mount can't see share the thread 0.
+/// The files that each thread is about to open. Programs that the mount can't see share one id.
 #[derive(Debug, Default)]
-pub(crate) struct Reservations(Mutex<HashMap<u32, VecDeque<Reservation>>>);
+pub(crate) struct Reservations(Mutex<HashMap<ThreadId, VecDeque<Reservation>>>);
 
 #[derive(Debug)]
 struct Reservation {
@@ -36,7 +37,7 @@ struct Reservation {
 #[must_use]
 pub(crate) struct RunningRequest<'a> {
     reservations: &'a Reservations,
-    thread: u32,
+    thread: ThreadId,
     node: Node,
     began: Instant,
 }
@@ -53,21 +54,21 @@ impl Reservation {
 
 impl Reservations {
     /// Returns the node that a thread has just got for a name.
-    pub(crate) fn node_of(&self, thread: u32, parent: u64, name: &OsStr) -> Option<Node> {
+    pub(crate) fn node_of(&self, thread: ThreadId, parent: u64, name: &OsStr) -> Option<Node> {
         let all = self.0.lock();
         let found = all.get(&thread)?.iter().find(|own| own.holds() && own.is_for(parent, name));
         found.map(|own| own.node.clone())
     }
 
     /// Reserves a node under a name, and returns it. If another look-up of the thread has been quicker, returns the node of that one.
-    pub(crate) fn reserve(&self, thread: u32, name: Option<(u64, &OsStr)>, node: Node) -> Node {
-        let until = Instant::now() + if is_copier(thread) { COPIER_PAUSE } else { NAME_TTL };
+    pub(crate) fn reserve(&self, caller: &Caller, name: Option<(u64, &OsStr)>, node: Node) -> Node {
+        let until = Instant::now() + if is_copier(caller) { COPIER_PAUSE } else { NAME_TTL };
         let mut all = self.0.lock();
         all.retain(|_, of_thread| {
             of_thread.retain(Reservation::holds);
             !of_thread.is_empty()
         });
-        let of_thread = all.entry(thread).or_default();
+        let of_thread = all.entry(caller.thread()).or_default();
         let is_same =
             |own: &&Reservation| name.map_or(own.node == node, |(parent, name)| own.is_for(parent, name));
         if let Some(earlier) = of_thread.iter().find(is_same) {
@@ -80,13 +81,13 @@ impl Reservations {
     }
 
     /// Notes that a thread waits for a request about a node.
-    pub(crate) fn begin_request(&self, thread: u32, node: &Node) -> RunningRequest<'_> {
+    pub(crate) fn begin_request(&self, thread: ThreadId, node: &Node) -> RunningRequest<'_> {
         self.change(thread, node, |own| own.requests += usize::from(own.holds()));
         RunningRequest { reservations: self, thread, node: node.clone(), began: Instant::now() }
     }
 
     /// Ends the reservations of a node that a thread has opened, or that is outdated.
-    pub(crate) fn end(&self, thread: u32, node: &Node) {
+    pub(crate) fn end(&self, thread: ThreadId, node: &Node) {
         if let Some(of_thread) = self.0.lock().get_mut(&thread) {
             of_thread.retain(|own| own.node != *node);
         }
@@ -99,7 +100,7 @@ impl Reservations {
         self.0.lock().values().flatten().any(is_of_topic)
     }
 
-    fn change(&self, thread: u32, node: &Node, change: impl Fn(&mut Reservation)) {
+    fn change(&self, thread: ThreadId, node: &Node, change: impl Fn(&mut Reservation)) {
         let mut all = self.0.lock();
         all.get_mut(&thread).into_iter().flatten().filter(|own| own.node == *node).for_each(change);
     }

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::PartitionKey;
+use crate::log::LogError;
 use crate::log::source::Origin;
 use crate::storage::files;
 
@@ -43,7 +44,7 @@ pub(super) fn names(call: &Call<'_>, key: &PartitionKey) -> Result<Vec<OsString>
     let directory = view.partition.origin.directory_of_files().ok_or(FsError::NotFound)?;
     let entries = files::read_dir(directory)
         .and_then(Iterator::collect::<std::io::Result<Vec<_>>>)
-        .map_err(|source| FsError::Source { path: directory.display().to_string(), source })?;
+        .map_err(|source| LogError::io(directory, "list", source))?;
     let names = entries.iter().map(files::Entry::file_name);
     let mut names: Vec<_> = names.filter(|name| belongs(&view.partition.origin, name)).collect();
     names.sort_unstable();

@@ -10,13 +10,12 @@
 //!
 //! The tail of a remote source finds its first record only when it is opened, so its node has no real start.
 
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::fs::attributes::callers::is_same_process;
+use crate::caller::ThreadId;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 
@@ -45,11 +44,7 @@ pub(crate) enum TailOf {
 #[derive(Debug, Default)]
 pub(crate) struct Tails {
     windows: Mutex<HashMap<TailOf, Vec<Window>>>,
-    openers: Mutex<HashMap<TailOf, Openers>>,
 }
-
-/// The threads that have tails of the same partitions open, by the number of the handle.
-type Openers = BTreeMap<u64, u32>;
 
 /// The first records of a tail.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -243,27 +238,9 @@ impl Tails {
         }
     }
 
-    /// Notes the thread that has opened the handle with this number, if it is a tail. 0 stands for an unknown thread.
-    pub(crate) fn note_opener(&self, number: u64, node: &Node, thread: u32) {
-        if let Some((of, _)) = tail_of_node(node).filter(|_| thread != 0) {
-            self.openers.lock().entry(of).or_default().insert(number, thread);
-        }
-    }
-
-    /// Returns the thread that has opened the handle with this number, if it is a tail.
-    pub(crate) fn opener(&self, number: u64, node: &Node) -> Option<u32> {
-        self.openers.lock().get(&tail_of_node(node)?.0)?.get(&number).copied()
-    }
-
     /// Counts a closed handle.
-    pub(crate) fn released(&self, number: u64, node: &Node) {
+    pub(crate) fn released(&self, node: &Node) {
         let Some((of, begin)) = &tail_of_node(node) else { return };
-        if let Entry::Occupied(mut openers) = self.openers.lock().entry(of.clone()) {
-            openers.get_mut().remove(&number);
-            if openers.get().is_empty() {
-                openers.remove();
-            }
-        }
         let mut all = self.windows.lock();
         let Some(windows) = all.get_mut(of) else { return };
         if let Some(window) = windows.iter_mut().rev().find(|window| window.begin == *begin) {
@@ -315,16 +292,23 @@ impl Tails {
         let begin = self.begin(TailOf::Partition(key.clone()), stamp, is_valid, find)?;
         Ok(begin.starts.first().copied().unwrap_or(Offset(0)))
     }
+}
 
-    /// Returns the inodes of the tails with the same name as `node` that the process of `caller` has opened and can read on.
-    /// The first one was opened first.
-    pub(crate) fn followed(&self, call: &Call<'_>, handles: &Handles, caller: u32, node: &Node) -> Vec<u64> {
-        let Some((of, _)) = tail_of_node(node) else { return Vec::new() };
-        let openers = self.openers.lock().get(&of).cloned().unwrap_or_default();
-        let own = openers.into_iter().filter(|(_, opener)| is_same_process(caller, *opener));
-        let handles = own.filter_map(|(number, _)| handles.get(number).ok());
-        let followed =
-            handles.filter(|handle| handle.node.format() == node.format() && goes_on(call, handle));
-        followed.map(|handle| handle.ino).collect()
-    }
+/// Returns the inodes of the tails with the same name as `node` that the process of `thread` has opened and can read on.
+/// The first one was opened first.
+pub(crate) fn followed(call: &Call<'_>, handles: &Handles, thread: ThreadId, node: &Node) -> Vec<u64> {
+    let Some((of, _)) = tail_of_node(node).filter(|_| thread.is_known()) else { return Vec::new() };
+    let has_same_name = |handle: &Handle| {
+        handle.node.partition() == node.partition()
+            && handle.node.format() == node.format()
+            && tail_of_node(&handle.node).is_some_and(|(other, _)| other == of)
+    };
+    let own =
+        handles.all(has_same_name).into_iter().filter(|handle| thread.is_same_process(handle.opener.thread));
+    own.filter(|handle| goes_on(call, handle)).map(|handle| handle.ino).collect()
+}
+
+/// Whether `node` is the `tail` of a partition or a topic.
+pub(crate) fn is_tail(node: &Node) -> bool {
+    tail_of_node(node).is_some()
 }

@@ -7,6 +7,7 @@ use std::ffi::OsStr;
 use std::io::ErrorKind::TimedOut;
 use std::sync::Arc;
 
+use crate::caller::{Caller, Freshness};
 use crate::fs::attributes::callers::SizeNeed;
 use crate::fs::attributes::stat;
 use crate::fs::call::Call;
@@ -16,7 +17,6 @@ use crate::fs::names::grammar::README;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey, UnreadableName};
 use crate::fs::names::{all, lookup};
 use crate::log::LogError;
-use crate::log::source::live::Freshness;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// Returns the stand-in for a name whose look-up has failed. Returns the error if it doesn't say that the source is
@@ -52,12 +52,12 @@ pub(crate) fn child(fs: &Fs, call: &Call<'_>, parent: &Node, name: &OsStr) -> Re
     }
 }
 
-/// Like [`child`], for the thread `caller`. A program that only looks at files waits a few seconds for a
+/// Like [`child`], for the caller. A program that only looks at files waits a few seconds for a
 /// cluster's partition, and not the whole time limit.
 pub(crate) fn child_for(
     fs: &Fs,
     call: &Call<'_>,
-    caller: u32,
+    caller: &Caller,
     parent: &Node,
     name: &OsStr,
 ) -> Result<Node, FsError> {
@@ -86,10 +86,10 @@ fn asked_for_offsets<'a>(call: &Call<'_>, parent: &'a Node, name: &str) -> Optio
 /// which makes the kernel look it up again.
 pub(crate) fn error_of(fs: &Fs, call: &Call<'_>, unreadable: &UnreadableName) -> FsError {
     // With the last known offsets, the name might seem readable although its next look-up fails again.
-    let _demand = Freshness::Current.demand();
+    let _entered = Caller::current().demanding(Freshness::Current).enter();
     let found = child(fs, call, &unreadable.parent, &unreadable.name);
     match found.and_then(|node| stat::attributes(fs, call, 0, &node, Effort::Bytes(CHEAP_BYTES))) {
         Err(error) if error.is_unreadable() => error,
-        _ => FsError::UnknownHandle,
+        _ => FsError::Renewed,
     }
 }

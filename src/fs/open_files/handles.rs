@@ -1,8 +1,9 @@
 //! Open files and directories. A handle is small: its content is read again at each request, or comes from bounded
 //! caches.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -13,12 +14,15 @@ use crate::fs::attributes::caching::ReadMode;
 use crate::fs::call::Call;
 use crate::fs::content::manifest::ManifestText;
 use crate::fs::content::merging;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::metrics::topics::TopicCounts;
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::key_listing::KeyListing;
 use crate::fs::names::node::Node;
 use crate::fs::open_files::follow::{FollowFile, SourceChanges};
+use crate::fs::open_files::opener::Opener;
+use crate::log::LogError;
+use crate::log::retry::retry_if_overtaken;
 use crate::log::segment::{LogFile, Segment};
 use crate::storage::files::{self, SourceFile};
 use crate::view::caches::reply_bytes::ReplyBytes;
@@ -121,7 +125,7 @@ impl Content {
 
     /// Reads up to `len` bytes at position `at`, without copying rendered blocks.
     pub(crate) fn read(&self, call: &Call<'_>, at: u64, len: usize) -> Result<ReplyBytes, FsError> {
-        retry_if_transactions_changed(|| {
+        retry_if_overtaken(|| {
             let mut out = ReplyBytes::default();
             self.read_once(call, at, len, &mut out)?;
             Ok(out)
@@ -154,7 +158,7 @@ impl Content {
             Self::Source(file) => {
                 let mut buffer = call.views.shared.buffers.take_sized(len);
                 let read = files::read_full(file, &mut buffer, at)
-                    .map_err(|source| FsError::Source { path: "segments".to_owned(), source })?;
+                    .map_err(|source| LogError::io("segments".as_ref(), "read", source))?;
                 out.share(&Arc::new(buffer), 0..read);
             }
             Self::Manifest(text) => text.read(at, len, out.own()),
@@ -169,6 +173,9 @@ impl Content {
 /// An open file or directory.
 #[derive(Debug)]
 pub struct Handle {
+    /// The number by which the kernel knows the handle. A later handle has a larger one.
+    pub number: u64,
+    pub(crate) opener: Arc<Opener>,
     /// The inode number of the open file.
     pub ino: u64,
     /// The file or directory that was opened.
@@ -186,37 +193,44 @@ pub struct Handle {
 /// The open files and directories by handle number.
 #[derive(Debug, Default)]
 pub struct Handles {
-    state: Mutex<(u64, HashMap<u64, Arc<Handle>>)>,
+    last_number: AtomicU64,
+    by_number: Mutex<BTreeMap<u64, Arc<Handle>>>,
 }
 
 impl Handles {
-    /// Adds a handle and returns its number.
-    pub fn add(&self, handle: Handle) -> u64 {
-        let mut state = self.state.lock();
-        state.0 += 1;
-        let number = state.0;
-        state.1.insert(number, Arc::new(handle));
-        number
+    pub(in crate::fs) fn next_number(&self) -> u64 {
+        self.last_number.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    pub(in crate::fs) fn add(&self, handle: Handle) -> Arc<Handle> {
+        let handle = Arc::new(handle);
+        self.by_number.lock().insert(handle.number, handle.clone());
+        handle
     }
 
     /// Like [`Self::add`], but takes the content of another handle of the same node. The kernel has one size for both.
-    pub(in crate::fs) fn add_sharing(&self, mut handle: Handle) -> u64 {
-        let (last_number, handles) = &mut *self.state.lock();
+    pub(in crate::fs) fn add_sharing(&self, mut handle: Handle) -> Arc<Handle> {
+        let mut handles = self.by_number.lock();
         if let Some(other) = handles.values().find(|other| other.node == handle.node) {
             handle.content = other.content.clone();
         }
-        *last_number += 1;
-        handles.insert(*last_number, Arc::new(handle));
-        *last_number
+        let handle = Arc::new(handle);
+        handles.insert(handle.number, handle.clone());
+        handle
     }
 
-    /// Returns the handles that `is_wanted` accepts.
+    /// Returns the oldest handle that `is_wanted` accepts.
+    pub(in crate::fs) fn first(&self, is_wanted: impl Fn(&Handle) -> bool) -> Option<Arc<Handle>> {
+        self.by_number.lock().values().find(|handle| is_wanted(handle)).cloned()
+    }
+
+    /// Returns the handles that `is_wanted` accepts, the oldest first.
     pub(in crate::fs) fn all(&self, is_wanted: impl Fn(&Handle) -> bool) -> Vec<Arc<Handle>> {
-        self.state.lock().1.values().filter(|handle| is_wanted(handle)).cloned().collect()
+        self.by_number.lock().values().filter(|handle| is_wanted(handle)).cloned().collect()
     }
 
-    pub(in crate::fs) fn replace(&self, number: u64, handle: Handle) {
-        self.state.lock().1.entry(number).and_modify(|old| *old = Arc::new(handle));
+    pub(in crate::fs) fn replace(&self, handle: Handle) {
+        self.by_number.lock().entry(handle.number).and_modify(|old| *old = Arc::new(handle));
     }
 
     /// Returns the handle with this number.
@@ -224,19 +238,19 @@ impl Handles {
     /// # Errors
     /// [`FsError::UnknownHandle`] if it was closed, or never opened.
     pub fn get(&self, number: u64) -> Result<Arc<Handle>, FsError> {
-        self.state.lock().1.get(&number).cloned().ok_or(FsError::UnknownHandle)
+        self.by_number.lock().get(&number).cloned().ok_or(FsError::UnknownHandle)
     }
 
     /// Returns the content of a handle that `is_wanted` accepts.
     pub fn content_of(&self, is_wanted: impl Fn(&Handle) -> bool) -> Option<Content> {
-        self.state.lock().1.values().find(|handle| is_wanted(handle)).map(|handle| handle.content.clone())
+        self.first(is_wanted).map(|handle| handle.content.clone())
     }
 
     /// Returns the length of a small file that is open. If several programs have opened it with different lengths, this
     /// is the largest one, so that none of them copies a part.
     pub fn len_of_bytes(&self, ino: u64) -> Option<u64> {
-        let state = self.state.lock();
-        let lens = state.1.values().filter_map(|handle| match &handle.content {
+        let handles = self.by_number.lock();
+        let lens = handles.values().filter_map(|handle| match &handle.content {
             Content::Bytes(bytes) if handle.ino == ino => Some(bytes.len() as u64),
             _ => None,
         });
@@ -246,7 +260,7 @@ impl Handles {
     /// Returns the number of open handles of each kind.
     pub fn count(&self) -> [(&'static str, u64); 4] {
         let (mut directories, mut follows, mut appends, mut files) = (0, 0, 0, 0);
-        for handle in self.state.lock().1.values() {
+        for handle in self.by_number.lock().values() {
             *match handle.content {
                 Content::Directory(_) | Content::Keys(_) => &mut directories,
                 Content::Follow(_) => &mut follows,
@@ -259,13 +273,13 @@ impl Handles {
 
     /// Drops blocks that were rendered ahead of a reader, if it has not read for this time.
     pub fn expire_readers(&self, idle: Duration) {
-        let handles: Vec<_> = self.state.lock().1.values().cloned().collect();
+        let handles: Vec<_> = self.by_number.lock().values().cloned().collect();
         handles.iter().for_each(|handle| handle.reader.expire(idle));
     }
 
     /// Removes and returns a handle.
     pub fn remove(&self, number: u64) -> Option<Arc<Handle>> {
-        self.state.lock().1.remove(&number)
+        self.by_number.lock().remove(&number)
     }
 }
 

@@ -12,10 +12,10 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::caller::Caller;
 use crate::fs::metrics::requests::Requests;
 use crate::fs::open_files::handles::Content;
-use crate::log::LogError;
-use crate::threads::allowance::Allowance;
+use crate::log::retry::retry_if_overtaken;
 use crate::threads::background::Kind;
 use crate::threads::signal::Signal;
 use crate::units::Timestamp;
@@ -123,9 +123,9 @@ impl Measuring {
         let queue = MEASURE.queue((Arc::as_ptr(&self.shared), directory));
         for direction in [Direction::Forward, Direction::Backward] {
             let (shared, measurement) = (self.shared.clone(), measurement.clone());
-            let allowance = Allowance::of_thread();
+            let caller = Caller::current();
             queue.run(move || {
-                let _allowance = allowance.enter();
+                let _entered = caller.enter();
                 shared.measure(ino, &measurement, direction);
             });
         }
@@ -147,12 +147,7 @@ impl Measurements {
         let begun = Instant::now();
         // Even after a panic, the waiting requests must be answered.
         let measured = catch_unwind(AssertUnwindSafe(|| {
-            loop {
-                match measurement.measurable.measure(direction) {
-                    Err(ViewError::Log(LogError::TransactionsChanged { .. })) => {}
-                    done => break done,
-                }
-            }
+            retry_if_overtaken(|| measurement.measurable.measure(direction))
         }));
         match measured {
             Ok(Ok(())) => {}

@@ -3,7 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`handles`] | the open files by handle number |
-//! | `openers` | the handles of `less`, `tail` and the like |
+//! | `opener` | the program that has opened a file |
 //! | `name_followers` | how far each `tail -F` has read |
 //! | [`waiting`], [`measuring`] | requests that wait for sizes and indexes; finding these in the background |
 //! | [`follow`] | files whose readers wait for new records |
@@ -17,7 +17,7 @@ pub mod handles;
 pub(crate) mod locks;
 pub mod measuring;
 pub(super) mod name_followers;
-mod openers;
+pub(super) mod opener;
 pub mod waiting;
 pub(crate) mod watches;
 
@@ -25,17 +25,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::fs::attributes::cut_copies::CutCopies;
-use crate::fs::attributes::low_estimates::LowEstimates;
+use crate::caller::ThreadId;
+use crate::fs::attributes::cut_copies::Estimates;
 use crate::fs::attributes::size_waits::SizeWaits;
 use crate::fs::attributes::sizes::ReportedSizes;
+use crate::fs::error::FsError;
 use crate::fs::log_ends::readers::EndReaders;
 use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::growing::Growing;
 use crate::fs::open_files::handles::{Content, Handles};
 use crate::fs::open_files::measuring::Measuring;
 use crate::fs::open_files::name_followers::NameFollowers;
-use crate::fs::open_files::openers::Openers;
 use crate::storage::files::SourceFile;
 use crate::threads::signal::Signal;
 
@@ -44,13 +44,11 @@ use crate::threads::signal::Signal;
 pub struct OpenFiles {
     pub(super) handles: Handles,
     pub(crate) reported_sizes: ReportedSizes,
-    pub(crate) openers: Openers,
     pub(super) name_followers: NameFollowers,
     pub(super) size_waits: SizeWaits,
     pub(super) measuring: Measuring,
     pub(super) end_readers: EndReaders,
-    pub(crate) cut_copies: CutCopies,
-    pub(super) low_estimates: LowEstimates,
+    pub(super) estimates: Estimates,
     /// The open files whose growth is reported to the kernel.
     pub growing: Growing,
     /// Set before unmounting, so that `follow` files end.
@@ -63,13 +61,11 @@ impl OpenFiles {
         Self {
             handles: Handles::default(),
             reported_sizes: ReportedSizes::default(),
-            openers: Openers::default(),
             name_followers: NameFollowers::default(),
             size_waits: SizeWaits::default(),
             measuring: Measuring::new(signal),
             end_readers: EndReaders::default(),
-            cut_copies: CutCopies::default(),
-            low_estimates: LowEstimates::default(),
+            estimates: Estimates::default(),
             growing: Growing::default(),
             is_ending: Arc::default(),
         }
@@ -86,6 +82,16 @@ impl OpenFiles {
         if let Content::RecordFile(record_file, _) = &handle.content {
             record_file.read_ahead(&handle.reader, at, len);
         }
+    }
+
+    /// Whether the kernel has to report each `close` of a handle that is no append file.
+    pub(crate) fn needs_close(&self, handle: u64) -> bool {
+        self.handles.get(handle).is_ok_and(|handle| handle.opener.needs_close())
+    }
+
+    /// Notes such a `close`. Fails if the program has stopped reading at an estimate.
+    pub(crate) fn close(&self, thread: ThreadId, handle: u64) -> Result<(), FsError> {
+        self.handles.get(handle).map_or(Ok(()), |handle| handle.opener.close(thread))
     }
 
     /// Returns the source file that a handle has open.

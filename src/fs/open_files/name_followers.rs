@@ -12,17 +12,17 @@
 //! Another file can only begin between two records. So if a read ends within a record, the mount keeps the rest for the next ones.
 
 use std::collections::HashMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::caller::ThreadId;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
 use crate::fs::names::paths::path_of;
-use crate::fs::open_files::handles::{Content, Handle};
+use crate::fs::open_files::handles::Handle;
 use crate::units::Offset;
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::files::place::{LogChange, PlaceInLog};
@@ -31,22 +31,15 @@ use crate::view::scope::{CHEAP_BYTES, Effort};
 /// The most bytes that are kept for the next reads of one file.
 const MAX_REST_BYTES: usize = 4 << 20;
 
-/// The names that programs follow.
+/// The names that programs follow, by the id of the thread and the path. They outlive their handles.
 #[derive(Debug, Default)]
 pub(crate) struct NameFollowers(Mutex<FollowedNames>);
 
-#[derive(Debug, Default)]
-struct FollowedNames {
-    /// By the id of the thread, and the path.
-    by_thread: HashMap<u32, HashMap<String, FollowedFile>>,
-    /// The keys of the files that are open, by the number of their handle.
-    open: HashMap<u64, (u32, String)>,
-}
+type FollowedNames = HashMap<ThreadId, HashMap<String, FollowedFile>>;
 
 /// The file from which a program prints a name.
 #[derive(Debug, Clone)]
 struct FollowedFile {
-    number: u64,
     /// `None` once the program has closed the file.
     handle: Option<Arc<Handle>>,
     /// The next offsets that the program needs. `None` if they are unknown.
@@ -69,23 +62,22 @@ pub(crate) enum Course {
 
 impl NameFollowers {
     /// Returns how the thread `caller` goes on with the name of `node`. `None` unless it follows that name.
-    pub(crate) fn course(&self, call: &Call<'_>, caller: u32, node: &Node) -> Option<Course> {
-        let is_follower = node.is_growing() && self.0.lock().by_thread.contains_key(&caller);
+    pub(crate) fn course(&self, call: &Call<'_>, caller: ThreadId, node: &Node) -> Option<Course> {
+        let is_follower = node.is_growing() && self.0.lock().contains_key(&caller);
         let path = is_follower.then(|| path_of(call, node))??;
-        let FollowedFile { handle, places, .. } = self.0.lock().by_thread.get(&caller)?.get(&path)?.clone();
-        let is_stale = |error: FsError| error.errno() == libc::ESTALE;
+        let FollowedFile { handle, places, .. } = self.0.lock().get(&caller)?.get(&path)?.clone();
         let judged = places.clone().or_else(|| Some(handle.as_ref()?.content.first_places()));
         // In an outage, nothing is known to have changed.
         let change = match call.change_at(&judged.unwrap_or_default()) {
             Ok(change) => change,
-            Err(error) if error.errno() == libc::ESTALE => LogChange::Rewritten,
+            Err(error) if error.is_outdated() => LogChange::Rewritten,
             Err(_) => LogChange::Harmless,
         };
         let can_read_on = |handle: &Arc<Handle>| {
             let measure = || Ok(handle.content.size(Effort::Bytes(CHEAP_BYTES))?);
             let is_untouched =
                 change == LogChange::Harmless || change == LogChange::Compacted && places.is_none();
-            is_untouched && !call.retry_if_source_changed(measure).is_err_and(is_stale)
+            is_untouched && !call.retry_if_source_changed(measure).is_err_and(|error| error.is_outdated())
         };
         Some(match (handle.filter(can_read_on), places) {
             (Some(handle), _) => Course::ReadsOn(handle),
@@ -94,38 +86,29 @@ impl NameFollowers {
         })
     }
 
-    /// Notes that the thread `caller` prints a name from this handle now. `places` say where the file begins, if it prints all of it.
-    pub(crate) fn follow(
-        &self,
-        call: &Call<'_>,
-        caller: u32,
-        (number, handle): (u64, Arc<Handle>),
-        places: Option<Vec<PlaceInLog>>,
-    ) {
+    /// Notes that the opener of a handle prints a name from it now. `places` say where the file begins, if it prints all of it.
+    pub(crate) fn follow(&self, call: &Call<'_>, handle: &Arc<Handle>, places: Option<Vec<PlaceInLog>>) {
         let Some(path) = path_of(call, &handle.node) else { return };
-        let mut names = self.0.lock();
+        let path = handle.opener.followed_path.get_or_init(|| path).clone();
         let file = FollowedFile {
-            number,
-            handle: Some(handle),
+            handle: Some(handle.clone()),
             places,
             rest: Default::default(),
             has_failed_read: false,
         };
-        if let Some(earlier) = names.by_thread.entry(caller).or_default().insert(path.clone(), file) {
-            names.open.remove(&earlier.number);
-        }
-        names.open.insert(number, (caller, path));
+        self.0.lock().entry(handle.opener.thread).or_default().insert(path, file);
     }
 
     /// Reads an open file. If a program prints a name from it, the result may also be short because it ends at a known place.
     pub(crate) fn read(
         &self,
         call: &Call<'_>,
-        (number, content): (u64, &Content),
+        handle: &Handle,
         at: u64,
         len: usize,
     ) -> Result<ReplyBytes, FsError> {
-        let kept = self.0.lock().file(number).map(|file| std::mem::take(&mut file.rest));
+        let content = &handle.content;
+        let kept = self.with_file(handle, |file| std::mem::take(&mut file.rest));
         let Some((kept_at, mut rest)) = kept else { return content.read(call, at, len) };
         let out = if kept_at == at && !rest.is_empty() {
             ReplyBytes::from(rest.split_to(len.min(rest.len())).to_vec())
@@ -138,63 +121,55 @@ impl NameFollowers {
             rest = Vec::from_iter(ahead.iter()).concat().into();
             out
         };
-        if let Some(file) = self.0.lock().file(number) {
-            file.rest = (at + out.len() as u64, rest);
-        }
+        self.with_file(handle, |file| file.rest = (at + out.len() as u64, rest));
         Ok(out)
     }
 
-    /// Returns the thread that prints a name from the handle with this number.
-    pub(crate) fn thread_of(&self, number: u64) -> Option<u32> {
-        self.0.lock().open.get(&number).map(|(thread, _)| *thread)
+    /// Whether the opener of a handle prints a name from it.
+    pub(crate) fn is_printed(&self, handle: &Handle) -> bool {
+        self.with_file(handle, |_| ()).is_some()
     }
 
-    /// Notes a failed read of a handle. Returns the thread that prints from it, unless a read has failed before.
-    pub(crate) fn thread_at_first_failure(&self, number: u64) -> Option<u32> {
-        let is_first = !std::mem::replace(&mut self.0.lock().file(number)?.has_failed_read, true);
-        self.thread_of(number).filter(|_| is_first)
+    /// Notes a failed read of a handle. Returns whether a name is printed from it, and no read has failed before.
+    pub(crate) fn note_first_failure(&self, handle: &Handle) -> bool {
+        self.with_file(handle, |file| std::mem::replace(&mut file.has_failed_read, true)) == Some(false)
     }
 
-    /// Returns the number of the handle from which the thread `caller` prints an inode.
-    pub(crate) fn handle_of(&self, caller: u32, ino: u64) -> Option<u64> {
+    /// Returns the handle from which the thread `caller` prints an inode.
+    pub(crate) fn handle_of(&self, caller: ThreadId, ino: u64) -> Option<Arc<Handle>> {
         let names = self.0.lock();
-        let mut files = names.by_thread.get(&caller)?.values();
-        files
-            .find(|file| file.handle.as_ref().is_some_and(|handle| handle.ino == ino))
-            .map(|file| file.number)
+        let mut handles = names.get(&caller)?.values().filter_map(|file| file.handle.as_ref());
+        handles.find(|handle| handle.ino == ino).cloned()
     }
 
     /// Notes how far a handle is read. `end` is `None` if the program will read on within a block before it looks at the file again.
-    pub(crate) fn note_position(&self, number: u64, handle: &Arc<Handle>, end: Option<u64>) {
+    pub(crate) fn note_position(&self, handle: &Arc<Handle>, end: Option<u64>) {
         let places = end.and_then(|end| handle.content.places_at(end));
-        if let Some(file) = self.0.lock().file(number) {
+        self.with_file(handle, |file| {
             file.handle = Some(handle.clone());
             file.places = places;
-        }
+        });
     }
 
-    pub(in crate::fs) fn released(&self, number: u64) {
-        let mut names = self.0.lock();
-        let handle = names.file(number).and_then(|file| {
+    pub(in crate::fs) fn released(&self, handle: &Handle) {
+        // The result may close files when it is dropped, which must not happen under the lock.
+        self.with_file(handle, |file| {
             file.rest = Default::default();
             file.handle.take()
         });
-        names.open.remove(&number);
-        // The handle may close files, which must not happen under the lock.
-        drop(names);
-        drop(handle);
     }
 
     /// Drops the names of programs that have ended.
     pub(in crate::fs) fn forget_ended(&self) {
-        self.0.lock().by_thread.retain(|thread, _| Path::new(&format!("/proc/{thread}")).exists());
+        self.0.lock().retain(|thread, _| thread.exists());
     }
-}
 
-impl FollowedNames {
-    fn file(&mut self, number: u64) -> Option<&mut FollowedFile> {
-        let (thread, path) = self.open.get(&number)?;
-        self.by_thread.get_mut(thread)?.get_mut(path)
+    /// Calls `work` if the opener of a handle prints a name from it, and not from a later one.
+    fn with_file<T>(&self, handle: &Handle, work: impl FnOnce(&mut FollowedFile) -> T) -> Option<T> {
+        let path = handle.opener.followed_path.get()?;
+        let mut names = self.0.lock();
+        let file = names.get_mut(&handle.opener.thread)?.get_mut(path)?;
+        file.handle.as_ref().is_some_and(|own| own.number == handle.number).then(|| work(file))
     }
 }
 
@@ -221,7 +196,7 @@ pub(crate) fn resumed(call: &Call<'_>, mut node: Node, places: &[PlaceInLog]) ->
 /// Logs what a program misses or repeats when it changes to a file that begins at `starts`.
 pub(crate) fn report_change(
     call: &Call<'_>,
-    caller: u32,
+    caller: ThreadId,
     node: &Node,
     course: &Course,
     starts: &[PlaceInLog],

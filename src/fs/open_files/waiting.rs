@@ -8,8 +8,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::caller::Caller;
 use crate::fs::call::Call;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::metrics::requests::{Requests, WaitsFor};
 use crate::fs::names::grammar::README;
 use crate::fs::names::inodes::Inodes;
@@ -17,6 +18,7 @@ use crate::fs::names::key_names;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::fs::open_files::measuring::{Measurable, Measurement, Measuring};
+use crate::log::retry::retry_if_overtaken;
 use crate::opened::time_names::instant;
 use crate::view::scope::Isolation;
 
@@ -25,15 +27,12 @@ pub(in crate::fs) const NEAR_BYTES: u64 = 16 * 1024 * 1024;
 /// How often a waiting request checks whether its caller is still there.
 const LOOK_FOR_CALLER: Duration = Duration::from_millis(500);
 
-/// Returns whether the program still waits for the answer. Long work stops if it doesn't.
-pub type IsWanted<'a> = &'a dyn Fn() -> bool;
-
 /// Lets one call wait for measurements.
 pub(crate) struct Waiting<'a> {
     pub(crate) call: Call<'a>,
     pub(crate) measuring: &'a Measuring,
     pub(crate) inodes: &'a Inodes,
-    pub(crate) is_wanted: IsWanted<'a>,
+    pub(crate) caller: &'a Caller,
 }
 
 impl Waiting<'_> {
@@ -82,9 +81,7 @@ impl Waiting<'_> {
             Content::RecordFile(record_file, _) if !record_file.is_near(at, NEAR_BYTES) => {
                 Content::RecordFile(record_file.clone(), Vec::new())
             }
-            Content::Filtered(filtered)
-                if !retry_if_transactions_changed(|| Ok(filtered.is_near(at, NEAR_BYTES)?))? =>
-            {
+            Content::Filtered(filtered) if !retry_if_overtaken(|| filtered.is_near(at, NEAR_BYTES))? => {
                 handle.content.clone()
             }
             Content::Merged(merged) if !merged.is_near(at, NEAR_BYTES) => handle.content.clone(),
@@ -108,7 +105,7 @@ impl Waiting<'_> {
                 return true;
             }
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            if left.is_some_and(|left| left.is_zero()) || !(self.is_wanted)() {
+            if left.is_some_and(|left| left.is_zero()) || !self.caller.is_waiting() {
                 return false;
             }
             self.call.signal.wait_beyond(count, Some(left.unwrap_or(LOOK_FOR_CALLER).min(LOOK_FOR_CALLER)));

@@ -10,6 +10,7 @@ use super::index::{BuildOptions, KeyIndex};
 use super::run::Run;
 use super::stretch::{Collected, Collector};
 use super::stretches::{self, Located};
+use crate::caller::Caller;
 use crate::format::batch::Decoder;
 use crate::log::LogError;
 use crate::log::batches::scan::{Step, Tail};
@@ -17,7 +18,7 @@ use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::sidecar::Sidecars;
 use crate::storage::files::memory;
-use crate::threads::{allowance, progress};
+use crate::threads::progress;
 use crate::units::Offset;
 
 /// A search begins with a check for log truncation, unless the last check is younger than this.
@@ -126,11 +127,14 @@ impl Filling<'_> {
         let partition = self.own.partition;
         let mut collector = self.index.collector(hole.start);
         let mut segments = partition.segments_in(partition.segments()?, hole)?;
-        while !allowance::is_abandoned() {
+        let caller = Caller::current();
+        loop {
+            caller
+                .check_waiting()
+                .map_err(|cause| LogError::Stopped { path: partition.origin.path().into(), cause })?;
             let Some(segment) = segments.next() else { return Ok(()) };
             self.scan(&*segment?, &mut collector)?;
         }
-        Err(partition.stale())
     }
 
     fn scan(&mut self, segment: &Segment, collector: &mut Collector) -> Result<(), LogError> {
@@ -174,7 +178,7 @@ impl Filling<'_> {
         let bytes_left = (self.offsets_left as f64 * self.own.stretches.offset_bytes()) as u64;
         let done = self.index.done.fetch_add(bytes, Ordering::Relaxed) + bytes;
         self.index.total.store(done.saturating_add(bytes_left), Ordering::Relaxed);
-        allowance::expect(|| bytes_left);
+        Caller::current().expect_download(|| bytes_left);
         Ok(())
     }
 }

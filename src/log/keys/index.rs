@@ -10,17 +10,15 @@ use super::keying::Keying;
 use super::run_set::RunSet;
 use super::space::KeySpace;
 use super::stretches::Stretches;
+use crate::caller::Caller;
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::sidecar::Sidecars;
-use crate::threads::allowance::{self, Allowance};
 use crate::threads::sys;
 
 /// A scan of up to this many bytes of log runs on the calling thread.
 const AT_ONCE: u64 = 1024 * 1024;
-/// How often to start again if segments are deleted during a scan.
-const ATTEMPTS: u32 = 5;
 
 /// The index of one partition's keys.
 #[derive(Debug)]
@@ -54,7 +52,7 @@ pub(crate) struct BuildOptions<'a> {
 }
 
 impl KeyIndex {
-    pub(crate) fn with_keying(space: Arc<KeySpace>, keying: Keying) -> Self {
+    pub(crate) fn new(space: Arc<KeySpace>, keying: Keying) -> Self {
         let (done, total) = (AtomicU64::new(0), AtomicU64::new(0));
         let keying = Arc::new(keying);
         let stretches = Mutex::new(Stretches::new(space.clone()));
@@ -82,17 +80,9 @@ impl KeyIndex {
         if let Some(entries) = self.current(partition)? {
             return Ok(entries);
         }
-        let mut attempt = 1;
-        loop {
-            match self.catch_up(&mut work, partition, options) {
-                // A broker has deleted or replaced a segment during the scan.
-                Err(LogError::Stale { .. }) if attempt < ATTEMPTS => attempt += 1,
-                result => {
-                    self.total.store(0, Ordering::Relaxed);
-                    return result;
-                }
-            }
-        }
+        let entries = self.catch_up(&mut work, partition, options);
+        self.total.store(0, Ordering::Relaxed);
+        entries
     }
 
     /// Clears the index, for example after an error in one of its files.
@@ -155,7 +145,7 @@ impl KeyIndex {
             self.done.fetch_add(bytes, Ordering::Relaxed);
             (options.pace)(bytes);
         };
-        allowance::expect(|| if partition.has_far_files() { bytes } else { 0 });
+        Caller::current().expect_download(|| if partition.has_far_files() { bytes } else { 0 });
         let active_len = self.scan(work, &todo, bytes, options.cache, &read)?;
         work.tidy(&self.space, partition, &segments, options.cache)
             .map_err(|error| index_error(partition, error))?;
@@ -184,9 +174,9 @@ impl KeyIndex {
         if bytes <= AT_ONCE {
             return scan();
         }
-        let allowance = Allowance::of_thread();
+        let caller = Caller::current();
         let in_background = || {
-            let _allowance = allowance.enter();
+            let _entered = caller.enter();
             sys::lower_io_priority();
             scan()
         };

@@ -13,6 +13,7 @@ use super::run::{CoveredSegment, Merged, Run, saved_len};
 use super::saved;
 use super::sorted_file::{SortedFile, StoredSegment, file_len};
 use super::space::KeySpace;
+use crate::caller::Caller;
 use crate::format::batch::Decoder;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
@@ -20,7 +21,7 @@ use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::storage::files::memory;
-use crate::threads::{allowance, progress};
+use crate::threads::progress;
 use crate::units::{Offset, Position};
 
 /// Progress is reported after this many bytes.
@@ -369,10 +370,10 @@ impl RunSet {
 
 /// Ends a download that no program waits for. The scan of a disk goes on, so that the next look-up finds its result.
 fn stop_if_abandoned(segment: &Segment) -> Result<(), LogError> {
-    if segment.is_read_by_range() && allowance::is_abandoned() {
-        return Err(LogError::Stale { path: segment.path.clone() });
+    if !segment.is_read_by_range() {
+        return Ok(());
     }
-    Ok(())
+    Caller::current().check_waiting().map_err(|cause| LogError::Stopped { path: segment.path.clone(), cause })
 }
 
 /// The segments of neighbouring runs, without duplicates.

@@ -1,4 +1,4 @@
-//! Reads partitions whose source fetches records when they are needed, see [`on_demand`](crate::log::source::on_demand).
+//! Reads partitions whose source fetches records when they are needed, see [`LiveSource`].
 //!
 //! For other sources these functions use the listing as it is. In a bucket, they read the places of many partitions side by
 //! side, so that the caller's loop finds the bytes in the cache.

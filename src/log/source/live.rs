@@ -3,10 +3,8 @@
 //! Such a source lists what it has fetched as segments, and each range between them as one segment with
 //! [`Cost::Missing`](super::Cost::Missing). A reader says which offsets it wants, and then finds them in the next listing.
 
-use std::cell::Cell;
 use std::fmt::Debug;
 use std::ops::Range;
-use std::time::Instant;
 
 use roaring::RoaringTreemap;
 
@@ -75,7 +73,7 @@ pub trait LiveSource {
     /// Returns the probable length of a segment, without fetching it.
     fn estimated_len(&self, segment: &SegmentInfo) -> u64;
 
-    /// Notes what the [`caller`] does. One answer of the source serves a whole walk over directories.
+    /// Notes what the current caller does. One answer of the source serves a whole walk over directories.
     fn note_visit(&self, visit: Visit<'_>);
 
     /// Returns the offset after a segment of an earlier listing. `None` if it was deleted or replaced.
@@ -221,64 +219,4 @@ pub enum Visit<'a> {
     Below(u64),
     /// It opens a file.
     File,
-}
-
-/// Says how new the offsets of a live cluster have to be for a request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Freshness {
-    /// An answer may be about a second old. In an outage, the last known one has to do.
-    Loose,
-    /// An answer must be at most a tenth of a second older than the caller's first question. In an outage, the last known one has to do.
-    Recent,
-    /// Like `Recent`, but the request waits for an outage to end, or fails.
-    Current,
-}
-
-/// The request of a program that a thread of a mount serves.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ProgramRequest {
-    /// The id of the program's thread. It is 0 if the mount can't see the program.
-    pub(crate) caller: u32,
-    pub(crate) began: Instant,
-    pub(crate) freshness: Freshness,
-}
-
-/// Ends a demand for fresh offsets when it is dropped.
-#[derive(Debug)]
-#[must_use]
-pub(crate) struct Demand(Option<ProgramRequest>);
-
-thread_local!(static REQUEST: Cell<Option<ProgramRequest>> = const { Cell::new(None) });
-
-impl Freshness {
-    /// Applies to the current thread's request, while the result is kept. A command is one process, so it may reuse what it has seen.
-    pub(crate) fn demand(self) -> Demand {
-        Demand(REQUEST.replace(request().map(|request| ProgramRequest { freshness: self, ..request })))
-    }
-
-    /// Returns the demand of the current thread.
-    pub(crate) fn demanded() -> Self {
-        request().map_or(Self::Loose, |request| request.freshness)
-    }
-}
-
-impl Drop for Demand {
-    fn drop(&mut self) {
-        REQUEST.set(self.0);
-    }
-}
-
-/// Notes that the current thread begins a request of the program's thread with this id.
-pub(crate) fn set_caller(caller: u32) {
-    REQUEST.set(Some(ProgramRequest { caller, began: Instant::now(), freshness: Freshness::Loose }));
-}
-
-/// Returns the request that the current thread serves. There is none without a mount.
-pub(crate) fn request() -> Option<ProgramRequest> {
-    REQUEST.get()
-}
-
-/// Returns the id of the program's thread that the current thread works for. It is 0 without a mount.
-pub(crate) fn caller() -> u32 {
-    request().map_or(0, |request| request.caller)
 }

@@ -67,7 +67,10 @@ impl NearbyTransactions {
         Offset(self.expired_below.load(Ordering::Relaxed))
     }
 
-    /// Like [`Self::of`], and saves the results for whole segments in the cache.
+    /// Returns outcomes that are right for the batches of `segment` below `last_stable`. Saves those of whole segments in the cache.
+    ///
+    /// # Errors
+    /// If the log can't be read, or if a transaction that has ended has no readable marker.
     pub(crate) fn outcomes(
         &self,
         partition: &Partition,

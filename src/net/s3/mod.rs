@@ -30,8 +30,8 @@ use super::http::HttpError;
 use super::retry::{self, Contact, Pauses};
 use super::route::Route;
 pub(crate) use listing::{Depth, ListedObject};
-pub(crate) use refusal::InColdStorage;
 use refusal::{Action, Refusal};
+pub(crate) use refusal::{InColdStorage, Replaced};
 pub(crate) use server::{Addressing, S3Options};
 use server::{Location, Server};
 pub(crate) use uplink::MAX_UPLOADS;
@@ -299,7 +299,7 @@ impl Bucket {
     pub(crate) fn get(&self, key: &str, limit: u64) -> io::Result<Option<Vec<u8>>> {
         match self.max_rate.map(|_| self.get_in_ranges(key, limit)) {
             // Only a plain request shows that an object is missing.
-            Some(Err(error)) if error.kind() == ErrorKind::StaleNetworkFileHandle => {}
+            Some(Err(error)) if Replaced::cause_of(&error).is_some() => {}
             Some(bytes) => return bytes.map(Some),
             None => {}
         }
@@ -312,7 +312,7 @@ impl Bucket {
             }
         });
         match bytes.map_err(|error| self.unless_absent(key, error)) {
-            Err(error) if error.kind() == ErrorKind::StaleNetworkFileHandle => Ok(None),
+            Err(error) if Replaced::cause_of(&error).is_some() => Ok(None),
             bytes => bytes.map(Some),
         }
     }

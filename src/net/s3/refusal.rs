@@ -148,9 +148,18 @@ impl Refusal {
     }
 }
 
+/// The bytes of an object or an archive have changed since they were listed.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Replaced(pub(crate) &'static str);
+
+impl Replaced {
+    /// Returns the cause of an error that was made from one.
+    pub(crate) fn cause_of(error: &io::Error) -> Option<Self> {
+        error.get_ref()?.downcast_ref().copied()
+    }
+}
+
 pub(super) fn replaced() -> io::Error {
-    io::Error::new(
-        ErrorKind::StaleNetworkFileHandle,
-        "the object was replaced or deleted since it was listed",
-    )
+    io::Error::other(Replaced("the object was replaced or deleted since it was listed"))
 }

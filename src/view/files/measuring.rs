@@ -274,7 +274,7 @@ impl SegmentMap {
         next_segment_offset: Offset,
     ) -> Result<(u64, Unprepared), LogError> {
         if self.reached().is_some_and(|last| last >= snapshot.bound()) {
-            return Err(LogError::TransactionsChanged { path: self.segment.path.clone() });
+            return Err(LogError::Overtaken { path: self.segment.path.clone() });
         }
         let version = self.segment.version();
         let Reopened { start, after_damage, index } = self.reopen(next_segment_offset);

@@ -493,7 +493,7 @@ impl RecordFile {
         }
         // This snapshot can't measure up to the file's start. A request with a newer one has added the part.
         if snapshot.bound() < part.from {
-            return Err(LogError::TransactionsChanged { path: part.map.segment.path.clone() });
+            return Err(LogError::Overtaken { path: part.map.segment.path.clone() });
         }
         part.map.measure_until(snapshot, self.format, Goal::Offset(part.from))?;
         let skip = part.map.output_before(snapshot, self.format, part.from, Edge::Start)?;

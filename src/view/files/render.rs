@@ -158,7 +158,7 @@ impl SegmentMap {
     ) -> Result<BatchReader<'a>, LogError> {
         // Transactions behind the bound may be aborted, but this snapshot doesn't know that.
         if block.last() >= snapshot.bound() {
-            return Err(LogError::TransactionsChanged { path: self.segment.path.clone() });
+            return Err(LogError::Overtaken { path: self.segment.path.clone() });
         }
         Ok(snapshot.reader_of_blocks(&self.segment, format)?.noting_schemas(&self.schemas))
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::format::batch::Batch;
 use crate::log::LogError;
 use crate::log::partition::Partition;
+use crate::log::retry::Attempts;
 use crate::units::{Offset, Position};
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
@@ -59,7 +60,7 @@ impl Follower {
     pub(super) fn find_next(&mut self) -> Result<NewRecords, ViewError> {
         let Self { cursor, isolation, format, filter } = self;
         let mut found = cursor.view.shared.queue();
-        let mut may_retry = true;
+        let mut attempts = Attempts::default();
         loop {
             // Each segment needs a new snapshot, since there may be more records now.
             let reached = cursor.view.snapshot(*isolation).map_err(ViewError::from).and_then(|now| {
@@ -74,11 +75,10 @@ impl Follower {
                 Ok(Stop::Enough) => return Ok(NewRecords::NotYet),
                 Ok(Stop::End | Stop::Limit) => return Ok(NewRecords::Nothing),
                 // The cleaner may have replaced the segment after the listing.
-                Err(ViewError::Log(LogError::Stale { .. })) if may_retry => {
-                    may_retry = false;
+                Err(error) => {
+                    attempts.retry(error)?;
                     cursor.find_again();
                 }
-                Err(error) => return Err(error),
             }
         }
     }

@@ -70,7 +70,7 @@ impl Following {
         Self { isolation, format, filter, streams: Mutex::default() }
     }
 
-    /// Like [`Self::add`], for a partition that has new records only if `watched` counts a change.
+    /// Adds a partition. Its records are returned from the offset `next` on. It has new ones only if `watched` counts a change.
     pub(crate) fn add_watched(&self, view: Arc<PartitionView>, next: Offset, watched: Vec<Arc<Watched>>) {
         let follower = Follower::new(view, self.isolation, self.format, self.filter.clone(), next);
         self.streams.lock().sources.push(Source { follower, found: None, watched, idle_since: None });

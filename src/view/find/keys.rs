@@ -10,6 +10,7 @@ use crate::log::LogError;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, BuildOptions, Entries, Entry, KeyIndex};
 use crate::log::partition::ALL_OFFSETS;
+use crate::log::retry::Attempts;
 use crate::log::source::live::Recheck;
 use crate::units::Offset;
 use crate::view::error::ViewError;
@@ -19,9 +20,6 @@ use crate::view::formats::record_json::RecordPlace;
 use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
-
-/// How often a look-up starts again if segments or index files are deleted meanwhile.
-const ATTEMPTS: u32 = 4;
 
 /// The key to look for.
 #[derive(Clone, Copy)]
@@ -314,7 +312,8 @@ impl Snapshot {
             Index::Shown => (self.shown_keys(), None),
         };
         let options = BuildOptions { cache, pace: &pace };
-        let (mut attempt, mut later) = (1, None);
+        let mut attempts = Attempts::default();
+        let mut later = None;
         if self.partition.compare_uploads(ALL_OFFSETS)? {
             later = Some(self.view().snapshot(self.isolation())?);
         }
@@ -328,24 +327,24 @@ impl Snapshot {
                 false => index.entries(&self.partition, options),
             };
             let result = result.map_err(Failure::from);
-            let error = match result.and_then(|entries| work(snapshot, &entries)) {
+            match result.and_then(|entries| work(snapshot, &entries)) {
                 Ok(done) => match self.partition.known_compaction() {
-                    now if now.log_end.is_some() && now.origin != origin => self.partition.stale().into(),
+                    now if now.log_end.is_some() && now.origin != origin => {
+                        attempts.retry(self.partition.stale())?
+                    }
                     _ => return Ok(done),
                 },
                 Err(Failure::Index(error)) => {
                     let partition = &self.partition.name;
                     tracing::warn!(%partition, %error, "rebuilding the key index");
                     index.reset();
-                    keys::index_error(&self.partition, error).into()
+                    // A file of the index that was deleted or cut counts like a replaced segment.
+                    attempts
+                        .retry(self.partition.stale())
+                        .map_err(|_| keys::index_error(&self.partition, error))?;
                 }
-                Err(Failure::View(error @ ViewError::Log(LogError::Stale { .. }))) => error,
-                Err(Failure::View(error)) => return Err(error),
-            };
-            if attempt == ATTEMPTS {
-                return Err(error);
+                Err(Failure::View(error)) => attempts.retry(error)?,
             }
-            attempt += 1;
             later = Some(self.view().snapshot(self.isolation())?);
         }
     }

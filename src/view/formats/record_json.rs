@@ -162,8 +162,8 @@ struct BatchMember {
     transactional: bool,
 }
 
-/// Like [`render`], and says if the record's transaction is aborted or open.
-pub(crate) fn render_labelled(
+/// Renders `record`, which belongs to the batch at `place`. Says if the record's transaction is aborted or open.
+pub(crate) fn render(
     renderer: &Renderer,
     record: &Record<'_>,
     place: &RecordPlace<'_>,

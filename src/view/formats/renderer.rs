@@ -224,7 +224,8 @@ impl Renderer {
             .map(|()| text)
     }
 
-    /// Like [`Self::fingerprints`], with the formats of `@decoded`.
+    /// Returns a fingerprint for each format, also for those of `@decoded`. Renderers with the same fingerprint and the same schemas
+    /// produce the same bytes.
     fn all_fingerprints(&self) -> impl Iterator<Item = (Format, u32)> {
         let decoded =
             self.formats.iter().map(Format::decoded).filter(|format| matches!(format, Format::Decoded(_)));

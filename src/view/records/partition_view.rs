@@ -108,7 +108,7 @@ impl PartitionView {
         let may_be_framed =
             |record: &Record<'_>| may_have_framed_key(record) || record.key.is_some_and(ends_in_window);
         let keying = Keying::Stored { may_be_framed, may_be_envelope, misfits };
-        self.keys.get_or_init(|| Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying)))
+        self.keys.get_or_init(|| Box::new(KeyIndex::new(self.shared.key_space.clone(), keying)))
     }
 
     /// The index of decoded keys. Creates it if needed.
@@ -118,7 +118,7 @@ impl PartitionView {
             let keying = Keying::Shown(Box::new(move |record, out| {
                 renderer.prepare_key(record).map(|()| renderer.push_indexed_key(record, out))
             }));
-            Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying))
+            Box::new(KeyIndex::new(self.shared.key_space.clone(), keying))
         })
     }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::format::batch::Batch;
 use crate::log::LogError;
 use crate::log::partition::LocatedBatch;
+use crate::log::retry::retry_if_overtaken;
 use crate::log::segment::Segment;
 use crate::log::transactions::TransactionOutcomes;
 use crate::units::Offset;
@@ -18,9 +19,6 @@ use crate::view::formats::record_json::RecordPlace;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::visible::{BatchReader, Visibility, Visible};
 use crate::view::scope::Isolation;
-
-/// Prevents an endless loop on a source whose segments have other ids in each listing.
-const LISTING_ATTEMPTS: usize = 100;
 
 /// The segments of a partition in the order of their offsets.
 type Segments = Arc<[Arc<Segment>]>;
@@ -93,7 +91,7 @@ impl Snapshot {
     /// The segments must not be from a later compaction than the last stable offset. The cleaner may have removed a key's records in
     /// favour of one after that offset, and readers would get neither.
     fn with_scanned_transactions(&self) -> Result<Self, LogError> {
-        for _ in 0..LISTING_ATTEMPTS {
+        retry_if_overtaken(|| {
             let generation = self.partition.generation();
             let transactions = TransactionState::Scanned(self.transactions_now()?);
             let scanned = Self { transactions, ..self.clone() };
@@ -101,8 +99,8 @@ impl Snapshot {
             if self.partition.has_far_files() || scanned.generation()? <= generation {
                 return Ok(scanned);
             }
-        }
-        Err(self.partition.stale())
+            Err(LogError::Overtaken { path: self.partition.origin.path().to_owned() })
+        })
     }
 
     /// Also shows the committed records behind open transactions, unless a broker may still end these.
@@ -157,14 +155,14 @@ impl Snapshot {
             return Ok(listing);
         }
         // Old segments must not be paired with a generation that another thread's listing has begun.
-        for _ in 0..LISTING_ATTEMPTS {
+        retry_if_overtaken(|| {
             let generation = self.partition.generation();
             let segments = self.partition.segments()?;
             if generation == self.partition.generation() {
                 return Ok(self.segments.get_or_init(|| (segments, generation)));
             }
-        }
-        Err(self.partition.stale())
+            Err(LogError::Overtaken { path: self.partition.origin.path().to_owned() })
+        })
     }
 
     /// The segments, in the order of their offsets.

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
+use topicfs::internals::caller::Caller;
 use topicfs::internals::fs::attributes::caching::ReadMode;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::fs::names::node::{Node, ROOT_INO};
@@ -46,7 +47,8 @@ pub fn replace_hot(directory: &Directory) {
 
 /// Looks up each part of a path, as the kernel does. Returns the inode number.
 fn look_up(fs: &Fs, path: &str) -> u64 {
-    path.split('/').fold(ROOT_INO, |parent, name| fs.lookup(parent, name.as_ref()).unwrap().0.ino)
+    path.split('/')
+        .fold(ROOT_INO, |parent, name| fs.lookup(&Caller::NONE, parent, name.as_ref()).unwrap().0.ino)
 }
 
 fn watch_page_cache(fs: &Fs) -> Stored {
@@ -147,7 +149,7 @@ fn a_zero_that_raises_a_size_never_stays_in_the_page_cache() {
             let segment = File::options().write(true).open(directory.file(0, "log")).unwrap();
             segment.write_all_at(b"changed", 500).unwrap();
         }
-        let (_, read_mode) = fs.open_node(ino).unwrap();
+        let read_mode = fs.open_node(&Caller::NONE, ino).unwrap().read_mode;
         let stored = stored.lock().unwrap();
         if is_readable {
             assert_eq!((read_mode, &*stored), (ReadMode::Cached, &vec![(size - 1, b"\n".to_vec())]));
@@ -166,6 +168,6 @@ fn the_kernel_keeps_a_size_until_it_has_forgotten_all_look_ups() {
     let first = look_up(&fs, "t/0/table.jsonl");
     let second = look_up(&fs, "t/0/table.jsonl");
     fs.forget(first, 1);
-    assert_eq!(fs.open_node(second).unwrap().1, ReadMode::Cached);
+    assert_eq!(fs.open_node(&Caller::NONE, second).unwrap().read_mode, ReadMode::Cached);
     assert_eq!(*stored.lock().unwrap(), []);
 }

@@ -26,9 +26,8 @@ pub struct User {
 impl User {
     /// Returns the user of this process, with all groups.
     pub(super) fn of_process(uid: u32, gid: u32) -> Self {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let groups = status.lines().find_map(|line| line.strip_prefix("Groups:")).unwrap_or_default();
-        let groups = groups.split_whitespace().filter_map(|group| group.parse().ok());
+        let groups =
+            rustix::process::getgroups().unwrap_or_default().into_iter().map(rustix::process::Gid::as_raw);
         Self { uid, groups: groups.chain([gid]).collect() }
     }
 }

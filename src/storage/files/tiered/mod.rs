@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Header;
 use crate::format::names::{FileType, Packing, TieredFile, TieredType};
+use crate::net::s3::Replaced;
 use crate::storage::bounded;
 use crate::storage::files::identity::{FileState, SegmentId};
 use crate::storage::files::name_of;
@@ -166,7 +167,10 @@ fn manifest_of(log: &Path) -> io::Result<Option<Manifest>> {
     if TieredFile::parse(name_of(log)).is_none() {
         return Ok(None);
     }
-    let of_manifest = |error: io::Error| io::Error::new(error.kind(), format!("its .rsm-manifest: {error}"));
+    let of_manifest = |error: io::Error| match Replaced::cause_of(&error) {
+        Some(_) => error,
+        None => io::Error::new(error.kind(), format!("its .rsm-manifest: {error}")),
+    };
     let bytes = match source_file::read_small(&beside(log, TieredType::RsmManifest), MAX_MANIFEST_BYTES) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         bytes => bytes.map_err(of_manifest)?,

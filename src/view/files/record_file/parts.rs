@@ -96,7 +96,7 @@ impl RecordFile {
             OnceLock::new(),
         );
         if !Self::is_final(snapshot, &part) {
-            return Err(LogError::TransactionsChanged { path: segment.path.clone() });
+            return Err(LogError::Overtaken { path: segment.path.clone() });
         }
         if self.measured_len(snapshot, &part, &mut { u64::MAX })? != Some(closed.len) {
             return Err(segment.stale());

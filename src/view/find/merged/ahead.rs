@@ -11,9 +11,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use crate::caller::Caller;
 use crate::format::batch::{Batch, Decoder};
 use crate::log::LogError;
-use crate::threads::allowance::Allowance;
 use crate::units::Offset;
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
@@ -125,9 +125,9 @@ impl Chunks {
             && state.ready_weight() <= self.lead() / 2;
         if has_room && !state.is_queued && matches!(state.rest, Rest::At(_)) {
             let chunks = Arc::downgrade(self);
-            let allowance = Allowance::of_thread();
+            let caller = Caller::current().detached();
             let fill = move || {
-                let _allowance = allowance.enter();
+                let _entered = caller.enter();
                 while chunks.upgrade().is_some_and(|chunks| chunks.add_chunk()) {}
             };
             state.is_queued = self.share.records.passing().view.shared.ahead.add(self.topic(), fill);
@@ -167,7 +167,7 @@ impl Chunks {
                 Ok(())
             }
             // A second attempt would double the time until a time-out.
-            Err(ViewError::Log(error @ LogError::Io { .. })) => Err(error),
+            Err(ViewError::Log(error @ (LogError::Io { .. } | LogError::Stopped { .. }))) => Err(error),
             Ok(None) | Err(_) => Ok(()),
         }
     }

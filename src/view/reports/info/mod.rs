@@ -156,8 +156,8 @@ pub(crate) enum OpenElsewhere {
     Unknown,
 }
 
-/// Like [`render`]. Calls `elsewhere` if the log may have open transactions, and doesn't show them cheaply.
-pub(crate) fn render_asking(
+/// Renders the summary as text or JSON. Calls `elsewhere` if the log may have open transactions, and doesn't show them cheaply.
+pub(crate) fn render(
     snapshot: &Snapshot,
     topic: &TopicDetails<'_>,
     (ids, elsewhere): (TransactionalIds<'_>, &dyn Fn() -> OpenElsewhere),
