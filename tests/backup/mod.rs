@@ -22,6 +22,7 @@
 //! | `old_offsets`, `flatten` | `restore --keep-offsets`; `salvage --flatten` and its recipe |
 //! | `crashes`, `buckets` | writers that die, stall or compete; the same with S3 |
 //! | `format` | the files of the first version; `verify` |
+//! | `stored` | each format as release 0.4.0 wrote it, also bookmarks and repairs |
 //! | `notes` | the notes that `copy` leaves in a directory |
 //! | `restore`, `drill` | real brokers; `schemas::restoring` has a real registry |
 //! | `plans` | the plan of a restore tells the truth under the rules of managed services |
@@ -55,6 +56,7 @@ mod runs;
 mod shards;
 mod slices;
 mod sources;
+mod stored;
 mod stores;
 mod summaries;
 mod verdicts;
