@@ -1,9 +1,9 @@
 //! The types at the crate's root. `law` and `table` hold them to the same verdict as the commands.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
-use topicfs::{Cause, Error, Outcome, Selection, Topics};
+use topicfs::{Cause, Error, Gap, Outcome, Record, Selection, Topics};
 
 use super::readers::example;
 use super::run;
@@ -26,6 +26,65 @@ fn offsets(selection: &Selection<'_>) -> (Vec<i64>, Result<Outcome, Error>) {
         ControlFlow::Continue(())
     });
     (offsets, outcome)
+}
+
+/// Only these types are promised to Rust programs. The annotations make a change of their signatures fail here.
+#[test]
+fn each_public_method_of_the_root_types_works_from_outside() {
+    let directory = made_by(
+        r#"mkdir d
+        append() { echo "$1" | topicfs append --create --partitions 2 -o segment.bytes=100 d t/1.jsonl; }
+        append '{"timestamp":1000,"value":"first"}'
+        append '{"timestamp":1001,"key":"k","value":"v","headers":[["h","x"],["h",null]]}'
+        append '{"timestamp":1002,"value":"lost"}'
+        append '{"timestamp":1003,"key":"","value":null}'
+        append '{"timestamp":1004,"value":"last"}'
+        rm d/t-1/*2.*"#,
+    );
+    let source = directory.path().canonicalize().unwrap().join("d");
+    let topics: Topics = Topics::open(source.to_str().unwrap(), &["cache=off"]).unwrap();
+    let names: Vec<String> = topics.names();
+    assert_eq!(names, ["t"]);
+    let selection: Selection<'_> = topics.select("t/1").since("1").unwrap().until("4").unwrap();
+
+    let error: Error = selection.for_each(|_| ControlFlow::Continue(())).unwrap_err();
+    let gap: &Gap = error.gap().unwrap();
+    let (cause, offsets, place): (Cause, Option<Range<i64>>, &Path) =
+        (gap.cause(), gap.offsets(), gap.place());
+    assert_eq!((cause, offsets, gap.is_fault()), (Cause::Lost, Some(2..3), true));
+    assert!(place.starts_with(source.join("t-1")), "{gap}");
+    assert!(gap.to_string().starts_with(place.to_str().unwrap()), "{gap}");
+    assert_eq!(error.to_string(), gap.to_string());
+
+    let mut got = Vec::new();
+    let visit = |record: Record<'_>| {
+        let partition: (&str, i32) = (record.topic(), record.partition());
+        assert_eq!(partition, ("t", 1));
+        got.push(ShownRecord {
+            offset: record.offset(),
+            timestamp: record.timestamp().unwrap(),
+            key: record.key().map(<[u8]>::to_vec),
+            value: record.value().map(<[u8]>::to_vec),
+            headers: record
+                .headers()
+                .map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)))
+                .collect(),
+        });
+        ControlFlow::Continue(())
+    };
+    let outcome: Outcome = selection.clone().skip_gaps().for_each(visit).unwrap();
+    let headers = vec![(b"h".to_vec(), Some(b"x".to_vec())), (b"h".to_vec(), None)];
+    let with_headers = ShownRecord { headers, ..ShownRecord::new(1, 1001, "v").with_key("k") };
+    let tombstone = ShownRecord { value: None, ..ShownRecord::new(3, 1003, "").with_key("") };
+    assert_eq!(got, [with_headers, tombstone]);
+    let summary: (u64, &[Gap]) = (outcome.records(), outcome.gaps());
+    assert_eq!(summary, (2, std::slice::from_ref(gap)));
+
+    let refusal: Error = Topics::open(source.to_str().unwrap(), &["nonsense"]).unwrap_err();
+    assert_eq!(refusal.gap(), None);
+    // Programs pass errors on with `?`, also between threads.
+    let passed_on: Box<dyn std::error::Error + Send + Sync> = refusal.into();
+    assert!(passed_on.to_string().contains("nonsense"), "{passed_on}");
 }
 
 #[test]
