@@ -1,11 +1,10 @@
 //! Names the files of runs in the disk cache, and finds those of earlier processes.
 //!
 //! ```text
-//! CACHE/clusters/CLUSTER-ID/TOPIC-ID/PARTITION_FROM_NEXT_FETCHED_CONTENT.cached
+//! CACHE/clusters/CLUSTER-ID/TOPIC-ID/PARTITION_FROM_NEXT_FETCHED_REPLICA_FINGERPRINT.cached
 //! ```
 //!
-//! A file has the broker's own batches with the offsets from `FROM` to `NEXT`. `FETCHED` is in microseconds since 1970. `CONTENT` has
-//! the replica and the fingerprint in one number, since earlier releases evict only files with five numbers.
+//! A file has the broker's own batches with the offsets from `FROM` to `NEXT`. `FETCHED` is in microseconds since 1970.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -49,7 +48,7 @@ impl SavedRun {
     pub(super) fn name(&self) -> String {
         let Self { partition, from, next, fetched, replica: Replica(replica), fingerprint } = self;
         let fetched_us = fetched.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
-        format!("{partition}_{from}_{next}_{fetched_us}_{replica:016x}{fingerprint:016x}")
+        format!("{partition}_{from}_{next}_{fetched_us}_{replica:x}_{fingerprint:x}")
     }
 
     fn add_to(self, all: &mut HashMap<PartitionId, RunsByStart>) {
@@ -59,9 +58,8 @@ impl SavedRun {
     }
 
     fn parse(name: &str) -> Option<Self> {
-        let [partition, from, next, fetched_us, content] =
+        let [partition, from, next, fetched_us, replica, fingerprint] =
             name.split('_').collect::<Vec<_>>().try_into().ok()?;
-        let (replica, fingerprint) = content.split_at_checked(16)?;
         Some(Self {
             partition: partition.parse().ok()?,
             from: Offset(from.parse().ok()?),

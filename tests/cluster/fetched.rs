@@ -128,20 +128,6 @@ fn damaged_segments_in_the_cache_are_fetched_again() {
 }
 
 #[test]
-fn the_cache_of_an_earlier_release_is_deleted_and_other_files_stay() {
-    let (cluster, cache) = (FakeCluster::start(&log(0..20)), tempfile::tempdir().unwrap());
-    let (old, own) =
-        (cache.path().join("clusters/other/id/8192/t-0"), cache.path().join("clusters/mine/t-0"));
-    for directory in [&old, &own] {
-        std::fs::create_dir_all(directory).unwrap();
-        std::fs::write(directory.join("00000000000000000000.log"), "records").unwrap();
-    }
-    std::fs::write(old.join("fetched"), "").unwrap();
-    assert_eq!(text(&open(&cluster, Some(cache.path())), "t/0/log"), lines(0..20));
-    assert!(!cache.path().join("clusters/other").exists() && own.join("00000000000000000000.log").exists());
-}
-
-#[test]
 fn a_reader_fetches_evicted_records_again_and_fails_if_they_have_changed() {
     let cluster = FakeCluster::start(&log(0..400));
     let cache = tempfile::tempdir().unwrap();

@@ -48,7 +48,7 @@ pub(crate) struct Usage {
 /// All entries of a cache directory.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
-    /// By the name of their source. Earlier releases have left only its id.
+    /// By the name of their source, or by its id if its label is missing.
     pub(crate) records: BTreeMap<String, Usage>,
     /// Sizes, times, hashes of keys, and schemas.
     pub(crate) measurements: Usage,

@@ -20,13 +20,13 @@ const MAGICS: [&[u8; 7]; 2] = [b"topicfs", b"topkeys"];
 const MAX_FILES: usize = 100_000;
 /// The folder of unpacked tar files.
 pub(super) const WITH_HOLES: &str = "archives";
-/// Earlier releases marked each directory of their cache with an empty file of this name.
-const OLD_MARKER: &str = "fetched";
+/// A name with fewer numbers may be the user's.
+const MIN_NUMBERS: usize = 5;
 
 /// The files that a cache holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Content {
-    /// Files in folders, whose names are five numbers and [`EXTENSION`].
+    /// Files in folders, whose names are at least [`MIN_NUMBERS`] numbers and [`EXTENSION`].
     #[default]
     Batches,
     /// Files whose names begin with an id of 32 digits, and whose content begins with one of [`MAGICS`].
@@ -64,7 +64,8 @@ impl Content {
     fn has_name(self, name: &str) -> bool {
         match self {
             Self::Batches => name.rsplit_once('.').is_some_and(|(numbers, extension)| {
-                extension == EXTENSION && numbers.split('_').map(is_number).eq([true; 5])
+                let mut numbers = numbers.split('_');
+                extension == EXTENSION && numbers.clone().count() >= MIN_NUMBERS && numbers.all(is_number)
             }),
             Self::Measurements => name.split_once('-').is_some_and(|(id, _)| id.len() == 32 && is_number(id)),
         }
@@ -125,34 +126,22 @@ pub(super) fn files_in(root: &Path, content: Content) -> Listing {
     listing
 }
 
-/// Adds the entries below a directory, and deletes the segments that earlier releases have cached there. Returns whether it
-/// has deleted the directory with them.
-fn find_files(directory: &Path, content: Content, found: &mut Listing) -> bool {
-    let has_folders = content == Content::Batches;
-    let is_old = has_folders
-        && fs::metadata(directory.join(OLD_MARKER)).is_ok_and(|file| file.is_file() && file.len() == 0);
-    let mut has_deleted = is_old;
+/// Adds the entries below a directory.
+fn find_files(directory: &Path, content: Content, found: &mut Listing) {
     for entry in found.check(directory, fs::read_dir(directory)).into_iter().flatten() {
         let Some(entry) = found.check(directory, entry) else { continue };
         let Some(metadata) = found.check(directory, entry.metadata()) else { continue };
         let path = entry.path();
-        let has_extension = |extension: &str| path.extension().is_some_and(|own| own == extension);
-        if metadata.is_dir() {
-            has_deleted |= has_folders && find_files(&path, content, found);
+        if metadata.is_dir() && content == Content::Batches {
+            find_files(&path, content, found);
         } else if metadata.is_file() && entry.file_name().to_str().is_some_and(|name| content.has_name(name))
         {
             let used = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
             // An unpacked tar file has holes.
             let len = if directory.ends_with(WITH_HOLES) { metadata.blocks() * 512 } else { metadata.len() };
             found.files.push(CachedFile { used, len, path });
-        } else if is_old && (has_extension("log") || has_extension("partial")) {
-            let _ = fs::remove_file(path);
         }
     }
-    if is_old {
-        let _ = fs::remove_file(directory.join(OLD_MARKER));
-    }
-    has_deleted && fs::remove_dir(directory).is_ok()
 }
 
 /// Returns the space that an ordinary user can still fill. `None` if the file system doesn't report its size.
@@ -185,6 +174,9 @@ mod tests {
             Content::Batches,
             &[
                 ("c/t/0_1_2_3_ff.cached", "batches", false),
+                ("c/t/0_1_2_3_ee_ff.cached", "batches", false),
+                ("c/t/2026_12_31.cached", "text", true),
+                ("c/t/0_1_2_3_ff_mine.cached", "text", true),
                 ("c/t/notes.cached", "text", true),
                 ("c/t/0_1_2_3_ff.log", "batches", true),
             ],
@@ -200,24 +192,7 @@ mod tests {
                 ("ID-disk", "\0\0\0\0\0\0\0\0", true),
                 ("notes", "topicfs is a file system", true),
                 ("copy/ID-times", "topicfs\x02", true),
-                ("fetched", "", true),
                 ("mount.log", "text", true),
-            ],
-        );
-    }
-
-    #[test]
-    fn only_an_empty_marker_shows_the_cache_of_an_earlier_release() {
-        check(
-            Content::Batches,
-            &[
-                ("old/fetched", "", false),
-                ("old/0.log", "batches", false),
-                ("old/notes", "text", true),
-                ("list/fetched", "orders-0", true),
-                ("list/0.log", "batches", true),
-                ("folder/fetched/notes", "text", true),
-                ("folder/0.log", "batches", true),
             ],
         );
     }
