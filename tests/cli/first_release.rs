@@ -1,5 +1,5 @@
-//! Programs that worked with the first release must keep working. Output and exit statuses are compared with
-//! its recorded ones.
+//! What the first release did and the user docs still show must keep working. Output and exit statuses are compared
+//! with the recorded ones.
 //!
 //! `tests/data/first-release/*.session` are shell sessions in a directory with the sample data, one file for
 //! each test. A mark in front of each command says how its answer is compared. `README.md` in the same
