@@ -177,8 +177,10 @@ fn a_cached_record_is_not_committed_by_the_next_marker_when_its_own_is_gone() {
     assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [0, 3]);
 }
 
-/// Caches a run with an open transaction at offset 1. Then that is committed, and retention moves the log start behind it. The gap at 4
-/// shows that the topic is compacted, so the marker at 3 might be that of a later transaction.
+/// Caches a run with an open transaction at offset 1. Then that is committed, and retention moves the log start behind it. The gap at 3
+/// shows that the topic is compacted, so the marker at 4 might be that of a later transaction.
+///
+/// The gap must come first. A mount that follows the partition takes the batches before a gap at once, and rightly believes a marker among them.
 fn delete_a_cached_transaction(cluster: &SimulatedCluster, start: i64, cache_log: impl FnOnce()) {
     cluster.with(|state| {
         state.logs[0].append(vec![keyed(0, "a")]);
@@ -189,7 +191,7 @@ fn delete_a_cached_transaction(cluster: &SimulatedCluster, start: i64, cache_log
     cache_log();
     cluster.with(|state| {
         let log = &mut state.logs[0];
-        log.append_batch(Plan::marker(3, 7, true));
+        log.append_batch(Plan::marker(4, 7, true));
         log.append(vec![keyed(5, "d")]);
         log.open_from = None;
         log.delete_before(start);
