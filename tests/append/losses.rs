@@ -71,11 +71,17 @@ fn the_unmount_names_a_refusal_that_the_writer_was_told_of_and_succeeds() {
 
 #[test]
 fn the_unmount_waits_for_a_writer_and_reports_what_it_loses_meanwhile() {
+    if !has("faketime") {
+        return;
+    }
     for (input, status, stored) in [("k\tone\n", 0, "one\n"), ("no tab", 2, "")] {
         let Some(own) = AppendMount::new("") else { return };
         let syncs = || own.mount.metric("topicfs_requests_total{operation=\"fsync\"}");
         let mut file = own.append(".tsv");
-        let mut unmounting = topicfs().arg("umount").arg(own.mount.point()).stderr(Stdio::piped()).start();
+        // The command's clock stands still, so its time limit can't end before the writer has had its turn.
+        let mut command = Command::new("faketime");
+        command.args(["-f", "2026-01-01 00:00:00", env!("CARGO_BIN_EXE_topicfs"), "umount"]);
+        let mut unmounting = command.arg(own.mount.point()).stderr(Stdio::piped()).start();
         wait_until("the first attempt has failed", || syncs() > 1);
         file.write_all(input.as_bytes()).unwrap();
         let before = syncs();
