@@ -105,11 +105,16 @@ pub(crate) fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
         return Err(anyhow!("{} does not exist, so nothing is mounted there", args.mountpoint.display()));
     }
     let deadline = Instant::now() + BUSY_TIMEOUT;
+    let mut is_last_attempt = false;
     let (synced, mount) = loop {
         // Each attempt syncs anew, since the program that keeps the mount busy may still be writing.
         let synced = closed::sync(&args.mountpoint);
         match unmount::unmount(&args.mountpoint, how, is_follow) {
-            Err(UnmountError::Busy { .. }) if Instant::now() < deadline => std::thread::sleep(BUSY_PAUSE),
+            Err(UnmountError::Busy { .. }) if !is_last_attempt => {
+                std::thread::sleep(BUSY_PAUSE);
+                // Finding the programs that hold a mount can take long, so the last attempt must begin after the deadline.
+                is_last_attempt = Instant::now() >= deadline;
+            }
             unmounted => break (synced, unmounted?),
         }
     };

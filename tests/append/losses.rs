@@ -96,6 +96,20 @@ fn the_unmount_waits_for_a_writer_and_reports_what_it_loses_meanwhile() {
 }
 
 #[test]
+fn the_unmount_tries_again_after_an_attempt_that_outlasts_its_time_limit() {
+    let data = tempfile::tempdir().unwrap();
+    assert_appended(data.path(), &["--create"], "");
+    let Some(mount) = Mounted::new(data.path()).filter(|_| has("faketime") && has("strace")) else { return };
+    // The first attempt finds the mount busy, and each look at the clock moves it by three seconds.
+    let mut command = Command::new("strace");
+    command.args(["-f", "-e", "trace=umount2", "-e", "inject=umount2:error=EBUSY:when=1"]);
+    command.args(["faketime", "-f", "+0 i3", env!("CARGO_BIN_EXE_topicfs"), "umount"]);
+    let output = command.arg(mount.point()).output().unwrap();
+    assert!(output.status.success() && stderr_of(&output).contains("INJECTED"), "{output:?}");
+    assert!(!mount.path("t").exists());
+}
+
+#[test]
 fn a_line_may_be_written_in_pieces_through_several_descriptors() {
     let Some(own) = AppendMount::new("") else { return };
     if !has("python3") {
