@@ -19,7 +19,7 @@ pub mod client {
 }
 
 pub mod cli {
-    pub use crate::cli::args;
+    pub use crate::cli::args::TopicFs;
 }
 
 pub mod config {

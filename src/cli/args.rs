@@ -1,4 +1,6 @@
 //! Defines the commands and options of the command line. The doc comments of arguments are the help texts.
+//!
+//! A struct of arguments has no doc comment: clap would show it in place of the summary that its command has in [`Command`].
 
 mod backup;
 pub(super) mod brief;
@@ -14,47 +16,43 @@ pub(super) mod parts;
 mod replicas;
 mod sections;
 mod shared;
-pub(super) mod shortcut;
 mod splits;
-mod tail_count;
 mod topics;
 pub(super) mod tunnel;
-pub mod upkeep;
+pub(crate) mod upkeep;
 mod writing;
 
 use std::path::PathBuf;
 
-use clap::builder::ArgPredicate;
-use clap::{Arg, ArgAction, Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 
 use super::logging::Level;
 use crate::cli::report::ReportArgs;
 
-pub use backup::{BackupArgs, RestoreArgs};
-pub use cache::CacheArgs;
+pub(crate) use backup::{BackupArgs, RestoreArgs};
+pub(crate) use cache::CacheArgs;
 pub(crate) use choice::{ChoiceArgs, PrintArgs, RangeArgs};
-pub use dump::{DecoderArgs, DumpArgs};
+pub(crate) use dump::{DecoderArgs, DumpArgs};
 use examples::{
     CAT_EXAMPLES, CHECK_EXAMPLES, COMPLETIONS_EXAMPLES, CONFIG_EXAMPLES, DEMO_EXAMPLES, DUMP_ABOUT, EXAMPLES,
     INDEX_EXAMPLES, LS_EXAMPLES, MAN_EXAMPLES, MANIFEST_EXAMPLES, RECOVER_EXAMPLES, SALVAGE_EXAMPLES,
     TAIL_EXAMPLES, UMOUNT_EXAMPLES, VERIFY_EXAMPLES, mount_help, mount_helper_help,
 };
-pub use grep::GrepArgs;
+pub(crate) use grep::GrepArgs;
 pub(crate) use grep::RecordPart;
-pub use groups::GroupsArgs;
+pub(crate) use groups::GroupsArgs;
 pub(crate) use groups::ResetArgs;
-pub use head::HeadArgs;
-pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
+pub(crate) use head::HeadArgs;
+pub(crate) use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 use sections::{CONNECTING, OPENING, PATHS, PRINTING, SOURCE, STOPPED_SOURCE, Sources, below_flags};
 use shared::CONFIGURATION;
 pub(super) use shared::warn_if_csv_lacks_values;
-pub use shared::{OptionArgs, ReportFormat};
+pub(crate) use shared::{OptionArgs, ReportFormat};
 pub(crate) use splits::ProgramArgs;
-pub use splits::SplitsArgs;
-pub(crate) use tail_count::TailCount;
+pub(crate) use splits::SplitsArgs;
 pub(crate) use topics::TopicOrder;
-pub use topics::TopicsArgs;
-pub use writing::{AppendArgs, CopyArgs};
+pub(crate) use topics::TopicsArgs;
+pub(crate) use writing::{AppendArgs, CopyArgs};
 
 /// For example `0.2.0 (commit 446b328a1b2c)`.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TOPICFS_BUILD"), ")");
@@ -65,15 +63,16 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TOPICFS_BUI
 pub struct TopicFs {
     /// Log messages of this level and above: error, warn, info, debug, trace
     #[arg(long, global = true, value_name = "LEVEL", hide_possible_values = true, display_order = 900)]
-    pub log_level: Option<Level>,
-    /// The command to run.
+    pub(super) log_level: Option<Level>,
     #[command(subcommand)]
-    pub command: Command,
+    pub(super) command: Command,
 }
 
-/// The commands of topicfs.
+// Defining the arguments of all commands would be half of the work of a short `topicfs cat`, and scripts run thousands of
+// those. So call `build` before you inspect the arguments of a command.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+#[command(defer = true)]
+pub(crate) enum Command {
     /// Show a live cluster, a data directory or an archive as files in a directory
     Mount(MountArgs),
     /// Unmount a directory, even if the process of its mount has died
@@ -137,16 +136,13 @@ pub enum Command {
     Man(ManArgs),
 }
 
-/// `topicfs mount`
 #[derive(Debug, Args)]
 #[command(after_help = mount_help())]
-pub struct MountArgs {
-    /// The source to read.
+pub(crate) struct MountArgs {
     #[arg(help = SOURCE)]
     pub source: String,
     /// Where to mount: an empty directory
     pub mountpoint: PathBuf,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
     /// Allow writing: lines that you write to `append` files become records. The broker must be stopped, unless SOURCE is a live cluster
@@ -160,11 +156,9 @@ pub struct MountArgs {
     pub log_file: Option<PathBuf>,
 }
 
-/// `topicfs recover`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes", "max_decoded_bytes"], RECOVER_EXAMPLES), arg = repaired_topics())]
-pub struct RecoverArgs {
-    /// The data directories to change.
+#[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes", "max_decoded_bytes"], RECOVER_EXAMPLES))]
+pub(crate) struct RecoverArgs {
     #[arg(help = STOPPED_SOURCE)]
     pub source: String,
     /// Print what would be done, and change nothing
@@ -173,24 +167,18 @@ pub struct RecoverArgs {
     /// A new or empty directory that keeps the truncated bytes. It is required if they are more than an incomplete last batch
     #[arg(long, value_name = "DIR")]
     pub quarantine: Option<PathBuf>,
-    /// The flag `--json`.
     #[command(flatten)]
     pub report: ReportArgs,
-    /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
+    /// Replace the corrupt segments of this topic, partition or pattern by their valid batches; may be repeated
+    #[arg(long, value_name = "TOPIC[/N]")]
+    pub repair: Vec<String>,
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
-/// Programs can build [`RecoverArgs`], so it can't gain a field for this flag.
-fn repaired_topics() -> Arg {
-    let help = "Replace the corrupt segments of this topic, partition or pattern by their valid batches; may be repeated";
-    Arg::new("repair").long("repair").value_name("TOPIC[/N]").action(ArgAction::Append).help(help)
-}
-
-/// `topicfs umount`
 #[derive(Debug, Args)]
 #[command(after_help = UMOUNT_EXAMPLES)]
-pub struct UmountArgs {
+pub(crate) struct UmountArgs {
     /// The directory on which the source is mounted
     pub mountpoint: PathBuf,
     /// Detach the mount at once, and end it when no program uses it any more
@@ -198,25 +186,22 @@ pub struct UmountArgs {
     pub lazy: bool,
 }
 
-/// `topicfs demo`
 #[derive(Debug, Args)]
 #[command(
     after_help = DEMO_EXAMPLES
 )]
-pub struct DemoArgs {
+pub(crate) struct DemoArgs {
     /// Run some example commands, then exit
     #[arg(long)]
     pub tour: bool,
 }
 
-/// `topicfs ls`
 #[derive(Debug, Args)]
 #[command(
     disable_help_flag = true,
     after_help = below_flags(Sources::All, CONNECTING, LS_EXAMPLES)
 )]
-pub struct LsArgs {
-    /// The source to read.
+pub(crate) struct LsArgs {
     // `topicfs ls -h` without a source asks for help.
     #[arg(help = SOURCE, required_unless_present = "human_readable")]
     pub source: Option<String>,
@@ -249,71 +234,56 @@ pub struct LsArgs {
     /// Print help
     #[arg(long, action = clap::ArgAction::Help)]
     pub help: Option<bool>,
-    /// The flag `--json`.
     #[command(flatten)]
     pub report: ReportArgs,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
-/// `topicfs cat`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, PRINTING, CAT_EXAMPLES))]
-pub struct CatArgs {
-    /// The source to read.
+pub(crate) struct CatArgs {
     #[arg(help = SOURCE)]
     pub source: String,
-    /// What to print.
     #[arg(help = PATHS, required_unless_present = "split")]
     pub paths: Vec<String>,
     /// Print only the number of records
     #[arg(long, conflicts_with_all = ["format", "json", "pretty", "bookmark"])]
     pub(crate) count: bool,
-    /// The flags that choose and show records.
     #[command(flatten)]
     pub(crate) print: PrintArgs,
     #[command(flatten)]
     pub(crate) program: ProgramArgs,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
-/// `topicfs tail`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, PRINTING, TAIL_EXAMPLES))]
-pub struct TailArgs {
-    /// The source to read.
+pub(crate) struct TailArgs {
     // In `tail -5 SOURCE PATH`, the number is parsed as the source. The command sorts that out.
     #[arg(help = SOURCE, value_name = "SOURCE", allow_negative_numbers = true)]
     pub source: String,
-    /// What to print.
     #[arg(help = PATHS, required = true, allow_negative_numbers = true)]
     pub paths: Vec<String>,
-    #[command(flatten)]
-    pub(crate) count: TailCount,
-    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that select records, N counts records. With --from or --bookmark, the default is all. With -f and --key or --where, the default searches only the last 64 MiB
-    #[arg(short = 'n', long, value_name = "[+]N", default_value = "10", allow_negative_numbers = true)]
-    #[arg(default_value_ifs = [("from", ArgPredicate::IsPresent, "+1"), ("bookmark", ArgPredicate::IsPresent, "+1")])]
-    pub lines: Lines,
+    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that select records, N counts records. With --from or --bookmark, the default is all. With -f and --key or --where, the default searches only the last 64 MiB [default: 10]
+    #[arg(short = 'n', long, value_name = "[+]N", allow_negative_numbers = true)]
+    pub lines: Option<Lines>,
     /// Print new lines as the files grow
     #[arg(short = 'f', long, conflicts_with = "to")]
     pub follow: bool,
     /// Never print the names of the files
     #[arg(short = 'q', long, alias = "silent")]
     pub(crate) quiet: bool,
-    /// The flags that choose and show records.
     #[command(flatten)]
     pub(crate) print: PrintArgs,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
 /// The lines that `tail` prints first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lines {
+pub(crate) enum Lines {
     /// This many lines at the end of the file.
     Last(u64),
     /// All lines from this one on. Lines are counted from 1.
@@ -331,27 +301,23 @@ impl std::str::FromStr for Lines {
     }
 }
 
-/// `topicfs index`
 #[derive(Debug, Args)]
 #[command(
     after_help = below_flags(Sources::All, &["formats_listed", "cache_dir", "cache_limit"], INDEX_EXAMPLES)
 )]
-pub struct IndexArgs {
-    /// The source to read.
+pub(crate) struct IndexArgs {
     #[arg(help = SOURCE)]
     pub source: String,
     /// Also build the indexes for by-key/ and --key
     #[arg(long)]
     pub by_key: bool,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
-/// `topicfs manifest`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::Files, OPENING, MANIFEST_EXAMPLES))]
-pub struct ManifestArgs {
+pub(crate) struct ManifestArgs {
     /// Data directories, archives or backups; see "Sources" below. Any other directory or file works too
     #[arg(required = true, value_name = "SOURCE")]
     pub sources: Vec<String>,
@@ -367,14 +333,13 @@ pub struct ManifestArgs {
     /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
 /// The output format of `topicfs manifest`.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
-pub enum ManifestFormat {
+pub(crate) enum ManifestFormat {
     /// Columns separated by tabs, with a header line
     Text,
     /// One JSON object per line
@@ -383,10 +348,9 @@ pub enum ManifestFormat {
     Sha256sum,
 }
 
-/// `topicfs salvage`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::Files, &[], SALVAGE_EXAMPLES))]
-pub struct SalvageArgs {
+pub(crate) struct SalvageArgs {
     /// Data directories, an archive or a backup; see "Sources" below. The source is only read
     pub source: String,
     /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all but leftovers, such as stray partitions
@@ -421,10 +385,9 @@ pub struct SalvageArgs {
     pub config: Option<PathBuf>,
 }
 
-/// `topicfs verify`
 #[derive(Debug, Args)]
-#[command(after_help = below_flags(Sources::All, OPENING, VERIFY_EXAMPLES), arg = verified_topics())]
-pub struct VerifyArgs {
+#[command(after_help = below_flags(Sources::All, OPENING, VERIFY_EXAMPLES))]
+pub(crate) struct VerifyArgs {
     /// Live clusters, data directories, archives or backups; see "Sources" below. A single index, snapshot or checkpoint file works too
     #[arg(required = true)]
     pub sources: Vec<String>,
@@ -437,58 +400,48 @@ pub struct VerifyArgs {
     /// Print only problems: no notes, no summary, no progress
     #[arg(short = 'q', long)]
     pub quiet: bool,
-    /// The arguments `-o` and `--config`.
+    /// Check only this topic, partition or pattern; may be repeated
+    #[arg(long = "topic", value_name = "TOPIC[/N]")]
+    pub topics: Vec<String>,
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
-/// Programs can build [`VerifyArgs`], so it can't gain a field for this flag.
-fn verified_topics() -> Arg {
-    let help = "Check only this topic, partition or pattern; may be repeated";
-    Arg::new("topic").long("topic").value_name("TOPIC[/N]").action(ArgAction::Append).help(help)
-}
-
-/// `topicfs config`
 #[derive(Debug, Args)]
 #[command(after_help = CONFIG_EXAMPLES)]
-pub struct ConfigArgs {
-    /// The subcommand of `config`.
+pub(crate) struct ConfigArgs {
     #[command(subcommand)]
     pub command: ConfigCommand,
 }
 
-/// The subcommands of `config`.
 #[derive(Debug, Subcommand)]
-pub enum ConfigCommand {
+pub(crate) enum ConfigCommand {
     /// Report mistakes in a configuration file
     Check(CheckArgs),
 }
 
-/// `topicfs config check`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, &[], CHECK_EXAMPLES))]
-pub struct CheckArgs {
+pub(crate) struct CheckArgs {
     /// A YAML file of options, as --config takes it
     pub file: PathBuf,
     /// Also print which topics of this source the patterns under `topics:` match; see "Sources" below
     pub source: Option<String>,
 }
 
-/// `topicfs completions`
 #[derive(Debug, Args)]
 #[command(
     after_help = COMPLETIONS_EXAMPLES
 )]
-pub struct CompletionsArgs {
+pub(crate) struct CompletionsArgs {
     /// The shell that will run the script
     #[arg(value_enum)]
     pub shell: clap_complete::Shell,
 }
 
-/// `topicfs man`
 #[derive(Debug, Args)]
 #[command(after_help = MAN_EXAMPLES)]
-pub struct ManArgs {
+pub(crate) struct ManArgs {
     /// Write one page per command into this directory
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
@@ -497,8 +450,7 @@ pub struct ManArgs {
 /// Mount a live cluster, a data directory or an archive, when called by mount(8)
 #[derive(Debug, Parser)]
 #[command(name = "mount.topicfs", version, max_term_width = 100, after_help = mount_helper_help())]
-pub struct HelperArgs {
-    /// The source to read.
+pub(crate) struct HelperArgs {
     #[arg(help = SOURCE)]
     pub source: String,
     /// Where to mount

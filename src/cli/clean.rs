@@ -33,7 +33,6 @@ mod explained;
 /// # Errors
 /// If the command can't run.
 pub(crate) fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
-    own::ignore_fatal_signals();
     if let Some(pattern) =
         args.partitions.iter().find(|text| has_wildcards(text)).filter(|_| !args.dry_run && !args.execute)
     {

@@ -32,9 +32,8 @@ use crate::units::printable::{Printable, escape_json};
 /// The names of the two copies in the report.
 const NAMES: [&str; 2] = ["A", "B"];
 
-/// `renames` are the values of `--rename`.
-pub(super) fn run_renamed(args: &DiffArgs, renames: &[String]) -> anyhow::Result<ExitCode> {
-    let pairing = Pairing::new(args, renames)?;
+pub(super) fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
+    let pairing = Pairing::new(args)?;
     let named = &pairing.named;
     let sides = open_both(args, &pairing)?;
     for run in sides.iter().filter_map(|(source, _)| source.backup()) {

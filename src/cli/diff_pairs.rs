@@ -22,9 +22,9 @@ pub(super) struct Pairing {
 }
 
 impl Pairing {
-    pub(super) fn new(args: &DiffArgs, renames: &[String]) -> anyhow::Result<Self> {
+    pub(super) fn new(args: &DiffArgs) -> anyhow::Result<Self> {
         let parse = |pair: &String| parse_pair(pair).map_err(|cause| anyhow!("--rename {pair}: {cause}"));
-        let pairs = renames.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let pairs = args.renames.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         let is_only_renamed = args.a == args.b && args.partitions.is_empty() && !pairs.is_empty();
         Ok(Self { named: Named::new(&args.partitions)?, renames: Renames::new(&pairs)?, is_only_renamed })
     }

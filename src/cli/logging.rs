@@ -20,7 +20,7 @@ use crate::units::printable::Printable;
 
 /// Which messages are logged. Each level includes those above it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Level {
+pub(crate) enum Level {
     /// Failures
     Error,
     /// Also what looks wrong

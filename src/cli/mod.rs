@@ -57,7 +57,7 @@ macro_rules! eprintln {
 }
 
 pub(crate) mod append;
-pub mod args;
+pub(crate) mod args;
 mod arrow;
 mod backup;
 mod cache;
@@ -141,7 +141,7 @@ pub fn main() -> ExitCode {
     let of_helper = helper_words(&words);
     let result = match &of_helper {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
-        None => parse(&words).map(|(topicfs, flagged_topics)| dispatch(&topicfs, &flagged_topics)),
+        None => parse(&words).map(|topicfs| dispatch(&topicfs)),
     };
     let typed = || {
         // mount(8) names no command.
@@ -164,24 +164,14 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Also returns the values of `verify --topic`, `recover --repair` or `diff --rename`, for which the released arguments have no field.
-fn parse(words: &[OsString]) -> Result<(TopicFs, Vec<String>), clap::Error> {
-    if let Some(topicfs) = args::shortcut::parse(words) {
-        return Ok((topicfs, Vec::new()));
-    }
+fn parse(words: &[OsString]) -> Result<TopicFs, clap::Error> {
     // Only the help needs the list of commands, and clap returns the help as an error.
     let with_overview = |_| args::overview::by_job(TopicFs::command()).try_get_matches_from(words);
-    let matches = TopicFs::command().try_get_matches_from(words).or_else(with_overview)?;
-    let topics = match matches.subcommand() {
-        Some(("verify", flags)) => flags.get_many::<String>("topic"),
-        Some(("recover", flags)) => flags.get_many::<String>("repair"),
-        Some(("diff", flags)) => flags.get_many::<String>("rename"),
-        _ => None,
-    };
-    Ok((TopicFs::from_arg_matches(&matches)?, topics.into_iter().flatten().cloned().collect()))
+    let mut matches = TopicFs::command().try_get_matches_from(words).or_else(with_overview)?;
+    TopicFs::from_arg_matches_mut(&mut matches)
 }
 
-fn dispatch(topicfs: &TopicFs, flagged_topics: &[String]) -> anyhow::Result<ExitCode> {
+fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
     let level = topicfs.log_level;
     let _display = audience(&topicfs.command).map(progress::Display::start);
     match &topicfs.command {
@@ -208,16 +198,16 @@ fn dispatch(topicfs: &TopicFs, flagged_topics: &[String]) -> anyhow::Result<Exit
         Command::Backup(args) if args.prune => prepare_changes(level).and_then(|()| backup::prune(args)),
         Command::Backup(args) => prepare_changes(level).and_then(|()| backup::run(args)),
         Command::Restore(args) => prepare_changes(level).and_then(|()| restore::run(args)),
-        Command::Recover(args) if !flagged_topics.is_empty() => {
-            prepare_changes(level).and_then(|()| repair::run(args, flagged_topics))
+        Command::Recover(args) if !args.repair.is_empty() => {
+            prepare_changes(level).and_then(|()| repair::run(args))
         }
         Command::Recover(args) => prepare_changes(level).and_then(|()| recover::run(args)),
         Command::Clean(args) => prepare_changes(level).and_then(|()| clean::run(args)),
         Command::Reindex(args) => prepare_changes(level).and_then(|()| reindex::run(args)),
-        Command::Diff(args) => prepare_reading(level).and_then(|()| diff::run_renamed(args, flagged_topics)),
+        Command::Diff(args) => prepare_reading(level).and_then(|()| diff::run(args)),
         Command::Truncate(args) => prepare_changes(level).and_then(|()| truncate::run(args)),
         Command::Dump(args) => prepare_reading(level).and_then(|()| dump::run(args)),
-        Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run_for(args, flagged_topics)),
+        Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run(args)),
         Command::Cache(args) => prepare_reading(level).and_then(|()| cache::run(args)),
         Command::Config(args) => prepare_reading(level).and_then(|()| config::run(args)),
         Command::Completions(args) => documents::completions(args),
@@ -299,6 +289,17 @@ mod tests {
     fn the_definition_of_arguments_is_valid() {
         TopicFs::command().debug_assert();
         HelperArgs::command().debug_assert();
+    }
+
+    #[test]
+    fn the_arguments_of_a_command_leave_its_summary_alone() {
+        let (listed, mut built) = (TopicFs::command(), TopicFs::command());
+        built.build();
+        for command in listed.get_subcommands() {
+            let own = built.find_subcommand(command.get_name()).unwrap();
+            assert_eq!(own.get_about(), command.get_about());
+            assert_eq!(own.get_long_about(), command.get_long_about());
+        }
     }
 
     /// Splits an example into arguments like a shell, up to a pipe, a redirection or a remark.

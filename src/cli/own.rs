@@ -14,7 +14,7 @@ use crate::jobs::destination::Destination;
 use crate::log::LogError;
 use crate::log::metadata::Cluster;
 use crate::log::source::local::data_directories;
-use crate::mount::sys::{self, ClosedPipe, SignalSet};
+use crate::mount::sys::{self, SignalSet};
 use crate::opened::options::Options;
 use crate::opened::options::topic_configs::TopicConfigs;
 use crate::opened::writers::cluster_of;
@@ -351,13 +351,6 @@ pub(super) fn create_empty_directory(what: &str, path: &Path, sources: &[PathBuf
 /// If the directory is not empty, lies inside a data directory, or can't be written to.
 pub(super) fn check_empty_directory(what: &str, path: &Path, sources: &[PathBuf]) -> anyhow::Result<()> {
     destination::check(path, sources).context(what.to_owned())
-}
-
-/// Keeps signals from killing a command while it changes files. If the reader of its output has ended, as
-/// `head` does, the command continues. A write beyond `ulimit -f` fails with a message.
-pub(super) fn ignore_fatal_signals() {
-    sys::on_closed_pipe(ClosedPipe::Fails);
-    sys::fail_at_file_size_limit();
 }
 
 /// Whether a partition can be recovered with this quarantine, or needs no recovery.

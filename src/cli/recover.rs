@@ -35,7 +35,6 @@ struct Totals {
 /// # Errors
 /// If the command can't run.
 pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
-    own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
     let typed_source = quoted(&args.source);
     let args = &RecoverArgs { source, ..args.clone() };

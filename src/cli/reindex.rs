@@ -31,7 +31,6 @@ use crate::write::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes
 /// # Errors
 /// If the command can't run.
 pub(crate) fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
-    own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
     let args = &ReindexArgs { source, ..args.clone() };
     let mut results = Results {

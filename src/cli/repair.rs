@@ -18,9 +18,8 @@ use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::written_down::Checkpoints;
 use crate::write::upkeep::repair::{Loss, Repair};
 
-/// Repairs the partitions that `names` select. The others stay as they are, even after an unclean shutdown.
-pub(super) fn run(args: &RecoverArgs, names: &[String]) -> anyhow::Result<ExitCode> {
-    own::ignore_fatal_signals();
+/// Repairs the partitions that `--repair` names. The others stay as they are, even after an unclean shutdown.
+pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
     ensure!(
         args.dry_run || args.quarantine.is_some(),
@@ -31,7 +30,7 @@ pub(super) fn run(args: &RecoverArgs, names: &[String]) -> anyhow::Result<ExitCo
         own::check_empty_directory("quarantine", quarantine, &directories)?;
     }
     let owned = if args.dry_run { Vec::new() } else { own::lock(&source, &config)? };
-    let selected = selected_partitions(directories.iter().map(PathBuf::as_path), &source, names)?;
+    let selected = selected_partitions(directories.iter().map(PathBuf::as_path), &source, &args.repair)?;
     let (configs, limits) = (Configs::new(&source, &config), config.options.of_source().limits);
     let step =
         Step::begin("repairing", Total::Bytes(bytes_of(selected.iter().flatten().map(|(_, path)| &**path))));

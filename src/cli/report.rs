@@ -7,9 +7,8 @@ use super::messages::result_bytes;
 use crate::units::TopicPartition;
 use crate::view::reports::coordinators::files::push_json_line;
 
-/// The flag `--json`.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
-pub struct ReportArgs {
+pub(crate) struct ReportArgs {
     /// Print the report as lines of JSON
     #[arg(long)]
     pub(super) json: bool,

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use super::args::{ReportFormat, SalvageArgs};
 use super::job::Interruption;
 use super::messages::counted;
-use super::own;
 use super::status::FOUND_WRONG;
 use crate::archive::backup::manifest::Verdict;
 use crate::config::{Config, WrittenBy};
@@ -31,7 +30,6 @@ use crate::units::printable::{Printable, escape_json};
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub(crate) fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
-    own::ignore_fatal_signals();
     let (spec, config) =
         Config::load_for(&args.source, args.config.as_deref(), &args.options, WrittenBy::Person)?;
     super::args::tunnel::warn_if_local(&spec, &config);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs, TailCount};
+use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs};
 use super::output::{self, Stdout};
 use super::paths::{
     Followed, Operands, file_in_format, file_to_print, open_for, paths_to_print, report_invalid_path,
@@ -29,6 +29,8 @@ use crate::units::printable::Printable;
 use crate::view::formats::format::{Encodable, Format};
 use crate::view::scope::Effort;
 
+/// The help of `-n` names this number too.
+const DEFAULT_LINES: u64 = 10;
 /// How many bytes are read at once.
 const PIECE: usize = 128 * 1024;
 /// How often to check files for new lines: the first interval is for files that can't be watched by inotify,
@@ -42,8 +44,10 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// If the command can't run. The text says what would work.
 pub(crate) fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let Operands { source, paths, count } = Operands::of("tail", &args.source, &args.paths)?;
-    let lines = count.map_or(args.lines, Lines::Last);
     let TailArgs { print, options, .. } = args;
+    let typed_lines = count.map(Lines::Last).or(args.lines);
+    let has_start = print.choice.range.from.is_some() || print.bookmark.is_some();
+    let lines = typed_lines.unwrap_or(if has_start { Lines::From(1) } else { Lines::Last(DEFAULT_LINES) });
     // Each record of `--pretty` names its partition.
     let has_titles = !args.quiet && !print.pretty;
     let (source, config) = print.load(options, source)?;
@@ -57,7 +61,7 @@ pub(crate) fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
         );
         // If a filter rarely matches, the search for earlier records could read the whole topic before following begins.
         let is_filtered = print.choice.key.is_some() || !print.choice.filters.is_empty();
-        let is_nearby = args.follow && is_filtered && count.is_none() && args.count == TailCount::Default;
+        let is_nearby = args.follow && is_filtered && typed_lines.is_none();
         let start = match lines {
             Lines::Last(count) if is_nearby => Start::LastNearby(count),
             Lines::Last(count) => Start::Last(count),

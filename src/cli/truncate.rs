@@ -28,7 +28,6 @@ use crate::write::upkeep::truncation::{RemovedBatches, Truncation};
 /// # Errors
 /// If the command can't run, or the user doesn't confirm.
 pub(crate) fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
-    own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
     let args = &TruncateArgs { source, ..args.clone() };
     let name = named::parse(&args.partition)?;

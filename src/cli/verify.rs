@@ -48,8 +48,7 @@ struct Summary<'a> {
     start: &'a [Start<'a>],
 }
 
-/// Like [`run`], for the partitions that these names and patterns select. Without any, it checks all.
-pub(super) fn run_for(args: &VerifyArgs, topics: &[String]) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let common = args.options.load(WrittenBy::Person)?;
     warn_of_read_rate(&common);
     let (mut specs, mut options) = (Vec::new(), common.options.of_source());
@@ -61,7 +60,7 @@ pub(super) fn run_for(args: &VerifyArgs, topics: &[String]) -> anyhow::Result<Ex
         }
         let cluster = config.options.cluster_settings(&spec)?;
         let mut narrowed = config.options.clone();
-        want_only(&mut narrowed, topics);
+        want_only(&mut narrowed, &args.topics);
         specs.push((spec, cluster, archive_access(&narrowed)));
     }
     let is_limited = specs.iter().any(|(_, _, access)| access.runs.is_limited());
@@ -70,7 +69,7 @@ pub(super) fn run_for(args: &VerifyArgs, topics: &[String]) -> anyhow::Result<Ex
         !is_limited || sources.catalogs.iter().any(|source| source.backup().is_some()),
         "-o last_runs and -o runs_since choose the runs of a backup, but SOURCE is not a backup"
     );
-    let named = choose(&sources, topics)?;
+    let named = choose(&sources, &args.topics)?;
     let mut total = Counts::default();
     let mut out = io::BufWriter::new(Stdout);
     for file in &sources.files {

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use clap::CommandFactory as _;
-use topicfs::internals::cli::args::TopicFs;
+use topicfs::internals::cli::TopicFs;
 
 use crate::common::process::Run;
 
@@ -27,7 +27,9 @@ pub static HELPS: LazyLock<Vec<Help>> = LazyLock::new(|| {
     for name in ["topicfs", MOUNT_HELPER] {
         symlink(env!("CARGO_BIN_EXE_topicfs"), programs.path().join(name)).unwrap();
     }
-    let mut commands = with_subcommands("topicfs".to_owned(), &TopicFs::command());
+    let mut topicfs = TopicFs::command().disable_help_subcommand(true);
+    topicfs.build();
+    let mut commands = with_subcommands("topicfs".to_owned(), &topicfs);
     commands.push(MOUNT_HELPER.to_owned());
     let ask = |command: String| {
         let mut words = command.split(' ');

@@ -13,16 +13,14 @@ use crate::config::parse_duration;
 use crate::jobs::renames::parse_pair;
 use crate::jobs::shard::Shard;
 
-/// `topicfs backup`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, &["schema_registry", "last_runs", "runs_since", "ssh", "s3.endpoint", "s3.profile"], BACKUP_EXAMPLES))]
-pub struct BackupArgs {
+pub(crate) struct BackupArgs {
     /// What to back up, usually a live cluster; see "Sources" below. It is only read. With --list or --prune, this is the backup
     pub(crate) source: String,
     /// A directory or s3://BUCKET/PREFIX: a new one, or an earlier backup of the same cluster
     #[arg(required_unless_present_any = ["list", "prune"])]
     pub(crate) destination: Option<String>,
-    /// The arguments `TOPIC` and `--exclude`.
     #[command(flatten)]
     pub(crate) selection: SelectionArgs,
     /// Remove the runs that are older than this, such as 30d, and the files that only they need
@@ -64,23 +62,19 @@ pub struct BackupArgs {
     /// Print a JSON object for each run, or one for the plan of --prune
     #[arg(long)]
     pub(crate) json: bool,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub(crate) options: OptionArgs,
 }
 
-/// `topicfs restore`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, &["as_of", "nocut", "omit_config", "schema_registry", "s3.endpoint", "s3.profile"], RESTORE_EXAMPLES))]
-pub struct RestoreArgs {
+pub(crate) struct RestoreArgs {
     /// A backup or any other source; see "Sources" below. For a point-in-time restore, -o as_of=TIME selects a run
     pub(crate) source: String,
     /// A live cluster: kafka://HOST:PORT, a client.properties, a kcat.conf or @NAME
     pub(crate) destination: String,
-    /// The flag `--json`.
     #[command(flatten)]
     pub report: ReportArgs,
-    /// The arguments `TOPIC` and `--exclude`.
     #[command(flatten)]
     pub(crate) selection: SelectionArgs,
     /// Carry out the plan. Without this, nothing is changed
@@ -144,12 +138,11 @@ pub struct RestoreArgs {
     /// Also print each consumer group, the general caveats, and what the plan can't check
     #[arg(long)]
     pub(crate) verbose: bool,
-    /// The arguments `-o` and `--config`, which apply to both sides.
     #[command(flatten)]
     pub(crate) options: OptionArgs,
 }
 
-/// The topics of a backup or a restore.
+// The topics of a backup or a restore.
 #[derive(Debug, Args)]
 pub(crate) struct SelectionArgs {
     /// Topics, or patterns such as 'pay*'; by default all but Kafka's internal topics

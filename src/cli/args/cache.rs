@@ -15,10 +15,9 @@ Examples:
 Cached records are deleted when they have not been used for cache_age. With -o cache=off, a command or a mount leaves \
 nothing in the cache.";
 
-/// `topicfs cache`
 #[derive(Debug, Args)]
 #[command(after_help = with_options(&["cache_dir", "cache_age", "unpack_limit", "cache_limit"], EXAMPLES))]
-pub struct CacheArgs {
+pub(crate) struct CacheArgs {
     /// Delete everything in the cache. Running mounts fetch again what they need
     #[arg(long, conflicts_with = "json")]
     pub(crate) clear: bool,

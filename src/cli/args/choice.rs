@@ -7,7 +7,7 @@ use clap::{Args, ColorChoice};
 const CHOOSING: &str = "Which records";
 const SHOWING: &str = "How they are shown";
 
-/// The flags that choose records without looking into them. `splits` has these too.
+// The flags that choose records without looking into them. `splits` has these too.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RangeArgs {
     /// Start at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest, or group-NAME for the committed offsets of a consumer group
@@ -21,7 +21,7 @@ pub(crate) struct RangeArgs {
     pub(crate) committed: bool,
 }
 
-/// The flags that choose records.
+// The flags that choose records.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ChoiceArgs {
     #[command(flatten)]
@@ -43,7 +43,7 @@ pub(crate) struct ChoiceArgs {
     pub(crate) ignore_missing_schemas: bool,
 }
 
-/// The flags of the commands that print records.
+// The flags of the commands that print records.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct PrintArgs {
     #[command(flatten)]

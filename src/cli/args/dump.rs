@@ -8,11 +8,10 @@ use super::examples::DUMP_EXAMPLES;
 use super::sections::with_options;
 use super::shared::OptionArgs;
 
-/// `topicfs dump`
 #[derive(Debug, Args)]
 #[command(after_help = with_options(&["s3.endpoint", "s3.profile", "tiered_key"], DUMP_EXAMPLES))]
 #[group(id = "dumped", multiple = true, required = true)]
-pub struct DumpArgs {
+pub(crate) struct DumpArgs {
     /// Files of a data directory, of a tar file (FILE.tar/PATH) or of a bucket (s3://BUCKET/KEY)
     #[arg(value_name = "FILE", group = "dumped")]
     pub paths: Vec<PathBuf>,
@@ -46,17 +45,15 @@ pub struct DumpArgs {
     /// How values are printed
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "StringDecoder")]
     pub value_decoder_class: Option<String>,
-    /// The decoder for an internal topic.
     #[command(flatten)]
     pub decoders: DecoderArgs,
-    /// The options for reaching a bucket.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
-/// The decoders for internal topics, which kafka-dump-log has too.
+// The decoders for internal topics, which kafka-dump-log has too.
 #[derive(Debug, Args)]
-pub struct DecoderArgs {
+pub(crate) struct DecoderArgs {
     /// Decode records of __consumer_offsets: committed offsets and consumer groups
     #[arg(long)]
     pub offsets_decoder: bool,

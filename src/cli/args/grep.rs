@@ -12,18 +12,16 @@ use super::shared::OptionArgs;
 /// Each partition that is searched keeps this many records in memory, at most.
 const MAX_CONTEXT: i64 = 10_000;
 
-/// `topicfs grep`
 #[derive(Debug, Clone, Args)]
 #[command(
     after_help = below_flags(Sources::All, PRINTING, GREP_EXAMPLES),
     args_override_self = true,
     override_usage = "topicfs grep [OPTIONS] PATTERN SOURCE [TOPIC[/N]]..."
 )]
-pub struct GrepArgs {
+pub(crate) struct GrepArgs {
     /// A regular expression in ripgrep's syntax. Leave it out if you use -e or -f
     #[arg(value_name = "PATTERN")]
     pub(crate) first: Option<String>,
-    /// The source to search.
     #[arg(help = SOURCE, value_name = "SOURCE")]
     pub(crate) second: Option<String>,
     /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all but Kafka's internal topics
@@ -83,10 +81,8 @@ pub struct GrepArgs {
     /// Print each match on a line, without the rest of the record
     #[arg(long, conflicts_with_all = ["invert_match", "format", "json", "pretty"])]
     pub(crate) only_matching: bool,
-    /// The flags that choose and show records.
     #[command(flatten)]
     pub(crate) print: PrintArgs,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub(crate) options: OptionArgs,
 }

@@ -8,14 +8,12 @@ use super::examples::GROUPS_EXAMPLES;
 use super::sections::{SOURCE, Sources, below_flags};
 use super::shared::OptionArgs;
 
-/// `topicfs groups`
 #[derive(Debug, Args)]
 #[command(
     after_help = below_flags(Sources::All, &["isolation", "timezone", "cluster_timeout", "ssh", "as_of"], GROUPS_EXAMPLES),
     group = ArgGroup::new("goal").args(["skip", "to", "from_file"]).requires("group").conflicts_with_all(["summary", "watch"])
 )]
-pub struct GroupsArgs {
-    /// The source to read.
+pub(crate) struct GroupsArgs {
     #[arg(help = SOURCE)]
     pub source: String,
     /// A consumer group; by default all
@@ -32,15 +30,13 @@ pub struct GroupsArgs {
     /// Print a JSON object for each partition, or for each group of a summary
     #[arg(long)]
     pub(crate) json: bool,
-    /// The arguments that move offsets.
     #[command(flatten)]
     pub(crate) reset: ResetArgs,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
-/// The new offsets of a group.
+// The new offsets of a group.
 #[derive(Debug, Args)]
 pub(crate) struct ResetArgs {
     /// Skip the group's next record in this partition; may be repeated

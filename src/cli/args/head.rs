@@ -7,10 +7,9 @@ use super::examples::HEAD_EXAMPLES;
 use super::sections::{PRINTING, SOURCE, Sources, below_flags};
 use super::shared::OptionArgs;
 
-/// `topicfs head`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, PRINTING, HEAD_EXAMPLES), mut_arg("bookmark", |flag| flag.hide(true)))]
-pub struct HeadArgs {
+pub(crate) struct HeadArgs {
     #[arg(help = SOURCE, allow_negative_numbers = true)]
     pub(crate) source: String,
     /// Topics, partitions such as orders/0, files of records such as orders/0/log.jsonl, or patterns such as 'pay*'

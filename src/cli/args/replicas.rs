@@ -2,16 +2,15 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, Args};
+use clap::Args;
 
 use super::sections::{CONNECTING, STOPPED_SOURCE, Sources, below_flags};
 use super::shared::{OptionArgs, ReportFormat};
 use crate::cli::report::ReportArgs;
 
-/// `topicfs diff`
 #[derive(Debug, Args)]
-#[command(after_help = below_flags(Sources::All, CONNECTING, DIFF_EXAMPLES), arg = renamed_topics())]
-pub struct DiffArgs {
+#[command(after_help = below_flags(Sources::All, CONNECTING, DIFF_EXAMPLES))]
+pub(crate) struct DiffArgs {
     /// A live cluster, a data directory, an archive or a backup; see "Sources" below. It is only read, so the broker may be running
     pub a: String,
     /// The source to compare it with, in any of the same forms
@@ -31,15 +30,11 @@ pub struct DiffArgs {
     /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
-    /// The arguments `-o` and `--config`.
+    /// Compare the topic OLD of A with the topic NEW of B; may be repeated. '*=*-copy' applies to all other topics
+    #[arg(long = "rename", value_name = "OLD=NEW")]
+    pub renames: Vec<String>,
     #[command(flatten)]
     pub options: OptionArgs,
-}
-
-/// Programs can build [`DiffArgs`], so it can't gain a field for this flag.
-fn renamed_topics() -> Arg {
-    let help = "Compare the topic OLD of A with the topic NEW of B; may be repeated. '*=*-copy' applies to all other topics";
-    Arg::new("rename").long("rename").value_name("OLD=NEW").action(ArgAction::Append).help(help)
 }
 
 const DIFF_EXAMPLES: &str = "\
@@ -57,12 +52,10 @@ Examples:
 
 The exit status is 1 if the copies differ.";
 
-/// `topicfs truncate`
 #[derive(Debug, Clone, Args)]
 #[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes"], TRUNCATE_EXAMPLES))]
 #[group(id = "cut_bytes", multiple = true, required = true, args = ["keep", "discard", "dry_run"])]
-pub struct TruncateArgs {
-    /// The data directories to change.
+pub(crate) struct TruncateArgs {
     #[arg(help = STOPPED_SOURCE)]
     pub source: String,
     /// The partition, such as orders/0
@@ -82,16 +75,14 @@ pub struct TruncateArgs {
     /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// The flag `--json`.
     #[command(flatten)]
     pub report: ReportArgs,
-    /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
     #[command(flatten)]
     pub options: OptionArgs,
 }
 
 /// The beginning of `truncate --help`.
-pub const TRUNCATE_ABOUT: &str = "\
+pub(crate) const TRUNCATE_ABOUT: &str = "\
 Truncate a partition at an offset, as a follower does
 
 Indexes, producer snapshots, leader epochs and checkpoints are updated as a broker would update them. A batch with \
@@ -107,10 +98,9 @@ Examples:
 
 `topicfs diff` prints the offset at which two replicas diverge.";
 
-/// `topicfs reindex`
 #[derive(Debug, Clone, Args)]
 #[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "segment.index.bytes", "max_batch_bytes"], REINDEX_EXAMPLES))]
-pub struct ReindexArgs {
+pub(crate) struct ReindexArgs {
     /// The data directories of a stopped broker; see "Sources" below. With --into, it can also be a partition directory, a segment, a tar file, a backup or s3://BUCKET/PREFIX
     pub source: String,
     /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
@@ -122,10 +112,8 @@ pub struct ReindexArgs {
     /// Write to this new or empty directory, and do not change the source
     #[arg(long, value_name = "DIR", conflicts_with = "dry_run")]
     pub into: Option<PathBuf>,
-    /// The flag `--json`.
     #[command(flatten)]
     pub report: ReportArgs,
-    /// The arguments `-o` and `--config`. Only index.interval.bytes and segment.index.bytes have an effect.
     #[command(flatten)]
     pub options: OptionArgs,
 }

@@ -12,9 +12,9 @@ use crate::config::{Config, WrittenBy};
 
 pub(super) const CONFIGURATION: &str = "Configuration";
 
-/// The options that choose how data is shown. `mount` and the commands that work without a mount share them.
+// The options that choose how data is shown. `mount` and the commands that work without a mount share them.
 #[derive(Debug, Clone, Default, Args)]
-pub struct OptionArgs {
+pub(crate) struct OptionArgs {
     /// Options as NAME or NAME=VALUE, separated by commas. See the list below; `topicfs help options` has all
     #[arg(short = 'o', value_name = "OPT,..", help_heading = CONFIGURATION)]
     pub options: Vec<String>,
@@ -34,7 +34,7 @@ impl OptionArgs {
     ///
     /// # Errors
     /// If the file can't be read, or for the first invalid option.
-    pub fn load(&self, caller: WrittenBy) -> anyhow::Result<Config> {
+    pub(crate) fn load(&self, caller: WrittenBy) -> anyhow::Result<Config> {
         self.with_client_flags(Config::load(self.config.as_deref(), &self.options, caller)?)
     }
 
@@ -79,7 +79,7 @@ impl OptionArgs {
 
 /// The output format of a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum ReportFormat {
+pub(crate) enum ReportFormat {
     /// Text for people
     Text,
     /// JSON for scripts

@@ -10,10 +10,9 @@ use crate::config::parse_size;
 
 const FOR_PROGRAMS: &str = "For other programs";
 
-/// `topicfs splits`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, CONNECTING, SPLITS_EXAMPLES))]
-pub struct SplitsArgs {
+pub(crate) struct SplitsArgs {
     #[arg(help = SOURCE)]
     pub(crate) source: String,
     /// Topics, partitions such as orders/3, or patterns such as 'pay*'; by default all topics

@@ -6,10 +6,9 @@ use super::examples::TOPICS_EXAMPLES;
 use super::sections::{CONNECTING, SOURCE, Sources, below_flags};
 use super::shared::OptionArgs;
 
-/// `topicfs topics`
 #[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::All, CONNECTING, TOPICS_EXAMPLES))]
-pub struct TopicsArgs {
+pub(crate) struct TopicsArgs {
     #[arg(help = SOURCE)]
     pub(crate) source: String,
     /// List only the topics that match a pattern such as 'orders*'. The name of one topic also shows its partitions, and its records over time
@@ -21,7 +20,6 @@ pub struct TopicsArgs {
     /// Print a JSON object for each topic
     #[arg(long)]
     pub(crate) json: bool,
-    /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub(crate) options: OptionArgs,
 }

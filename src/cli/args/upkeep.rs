@@ -8,11 +8,9 @@ use crate::cli::report::ReportArgs;
 
 const POLICY: &[&str] = &["cleanup.policy", "retention.ms", "retention.bytes", "min.cleanable.dirty.ratio"];
 
-/// `topicfs clean`
 #[derive(Debug, Clone, Args)]
 #[command(after_help = below_flags(Sources::Directories, POLICY, CLEAN_EXAMPLES))]
-pub struct CleanArgs {
-    /// The data directories to change.
+pub(crate) struct CleanArgs {
     #[arg(help = STOPPED_SOURCE)]
     pub source: String,
     /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
@@ -27,10 +25,8 @@ pub struct CleanArgs {
     /// Trust the cluster's metadata in the source, although other nodes may have changed it since
     #[arg(long)]
     pub trust_metadata: bool,
-    /// The flag `--json`.
     #[command(flatten)]
     pub report: ReportArgs,
-    /// The arguments `-o` and `--config`, which also set the policy.
     #[command(flatten)]
     pub options: OptionArgs,
 }

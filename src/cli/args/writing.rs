@@ -10,10 +10,9 @@ use super::sections::{Sources, below_flags};
 use super::shared::OptionArgs;
 use crate::cli::report::ReportArgs;
 
-/// `topicfs append`
 #[derive(Debug, Clone, Args)]
 #[command(after_help = below_flags(Sources::Writable, &["key", "value", "key_schema", "value_schema", "schema_registry", "partitioner", "partitions", "compression.type"], APPEND_EXAMPLES))]
-pub struct AppendArgs {
+pub(crate) struct AppendArgs {
     /// Where to write: a live cluster, or the data directories of a stopped broker; see "Sources" below
     pub source: String,
     /// With TOPIC, each line is a value. TOPIC/append.jsonl, .tsv and .csv take lines with keys. TOPIC/0 and TOPIC/0.jsonl write to one partition
@@ -22,13 +21,11 @@ pub struct AppendArgs {
     /// The files to read, in this order. Without any, or for -, standard input is read
     #[arg(value_name = "INPUT", conflicts_with = "tombstone")]
     pub(crate) files: Vec<PathBuf>,
-    /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
     #[command(flatten)]
     pub options: OptionArgs,
     /// Create the topic or partition if it does not exist
     #[arg(long)]
     pub create: bool,
-    /// The arguments `--partitions` and `--replicas`.
     #[command(flatten)]
     pub(crate) layout: LayoutArgs,
     /// The key of all records. `-o key=long` or `-o key_schema=` sets how it is serialised
@@ -54,10 +51,9 @@ pub struct AppendArgs {
     pub(crate) timestamp: Option<String>,
 }
 
-/// `topicfs copy`
 #[derive(Debug, Clone, Args)]
 #[command(after_help = below_flags(Sources::All, &["omit_config", "on_damage", "cluster_timeout", "ssh", "s3.endpoint", "as_of"], COPY_EXAMPLES))]
-pub struct CopyArgs {
+pub(crate) struct CopyArgs {
     /// A live cluster, a data directory, an archive or a backup; see "Sources" below. It is only read
     pub(crate) source: String,
     /// The topic to copy, or one of its partitions
@@ -68,10 +64,8 @@ pub struct CopyArgs {
     /// The topic in DESTINATION, if it has another name
     #[arg(value_name = "TOPIC")]
     pub(crate) new_topic: Option<String>,
-    /// The flag `--json`.
     #[command(flatten)]
     pub report: ReportArgs,
-    /// The flags that choose records.
     #[command(flatten)]
     pub(crate) choice: ChoiceArgs,
     /// Keep copying new records until ^C
@@ -80,7 +74,6 @@ pub struct CopyArgs {
     /// Create the topic if it does not exist, with the source's partitions and configuration
     #[arg(long)]
     pub(crate) create: bool,
-    /// The arguments `--partitions` and `--replicas`.
     #[command(flatten)]
     pub(crate) layout: LayoutArgs,
     /// Write after the records that the topic already has
@@ -89,12 +82,11 @@ pub struct CopyArgs {
     /// Continue where an earlier copy has stopped
     #[arg(long)]
     pub(crate) resume: bool,
-    /// The arguments `-o` and `--config`, which apply to both sides.
     #[command(flatten)]
     pub(crate) options: OptionArgs,
 }
 
-/// The size of a new topic.
+// The size of a new topic.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct LayoutArgs {
     /// With --create: the number of partitions

@@ -67,7 +67,7 @@ fn candidates(before: &[String], typed: &str) -> Option<Vec<String>> {
         .filter(|(index, word)| !is_count(*index, word))
         .map(|(_, word)| word.as_str());
     let words = ["topicfs"].into_iter().chain(kept).chain([CURSOR]);
-    let parsed = lenient(TopicFs::command()).try_get_matches_from(words).ok()?;
+    let parsed = lenient(topicfs.clone()).try_get_matches_from(words).ok()?;
     let (mut command, mut matches) = (&topicfs, &parsed);
     while let Some((name, own)) = matches.subcommand() {
         (command, matches) = (command.find_subcommand(name)?, own);
