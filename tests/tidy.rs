@@ -260,6 +260,8 @@ fn what_is_above_the_log_reads_any_source() {
 fn commands_leave_reading_to_the_reader_and_the_reader_never_prints() {
     let rules = [
         ("cli", &["Cursor", "announce", "take_gone", "is_live()", "archives.gap"][..]),
+        // Locking and recovering data directories is the work of `jobs`.
+        ("cli", &["DirectoryLock", "OwnedDirectory", "append::owned", "append::closing", "written_down"]),
         ("jobs", &["println!", "clap", "Cursor", "announce"]),
         ("reader", &["println!", "clap", "anyhow"]),
     ];

@@ -13,8 +13,10 @@ use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::args::AppendArgs;
+use super::job::with_warnings;
 use super::messages::counted;
-use super::own;
+use super::signals;
+use crate::config::Config;
 use crate::decode::Encoder;
 use crate::format::names::PartitionDir;
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
@@ -23,7 +25,8 @@ use crate::input::LineFormat;
 use crate::input::error::LineError;
 use crate::input::reader::LineOptions;
 use crate::input::writer::{LineWriter, WriteError};
-use crate::jobs::destination::{Destination, LazySource, NewTopic, check_topic};
+use crate::jobs::destination::{Destination, LazySource, NewTopic, brokers_for_appending, check_topic};
+use crate::jobs::named::rescue_advice;
 use crate::opened::options::topic_configs::TopicConfigs;
 use crate::threads::progress::{self, Step, Total};
 use crate::units::printable::Printable;
@@ -74,7 +77,7 @@ pub(crate) fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
         eprintln!("topicfs: {warning}");
     }
     config.options.check_schemas()?;
-    let destination = match own::destination(&source, &config, own::lock_and_recover) {
+    let destination = match open_destination(&source, &config) {
         Err(_) if args.create && super::copy::is_new_directory(&source) && !source.is_empty() => {
             bail!("{source}: no such data directory; --create makes only the topic, so run `mkdir` first")
         }
@@ -103,6 +106,15 @@ pub(crate) fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     })?;
     eprintln!("{summary}");
     Ok(ExitCode::SUCCESS)
+}
+
+fn open_destination<'a>(source: &'a str, config: &'a Config) -> anyhow::Result<Destination<'a>> {
+    let brokers = brokers_for_appending(source, config)?;
+    if brokers.is_none() {
+        signals::close_on_signals()?;
+    }
+    crate::mount::sys::raise_open_files_limit();
+    with_warnings(|observer| Destination::open(source, config, brokers, observer))
 }
 
 fn input_format(args: &AppendArgs, target: &Target<'_>) -> anyhow::Result<LineFormat> {
@@ -234,7 +246,7 @@ fn create_if_missing(
     let name = target.partition.map_or_else(|| topic.to_owned(), |partition| format!("{topic}/{partition}"));
     if !is_live
         && !args.create
-        && let Some(advice) = super::named::rescue_advice(destination.spec, &name)
+        && let Some(advice) = rescue_advice(destination.spec, &name)
     {
         bail!("{name}: {advice}; --create starts an empty log");
     }
@@ -391,7 +403,7 @@ fn append_file(
         advance(piece.len());
     }
     // ^C also ends the program that writes to our pipe, so the input may end within a line.
-    if writer.has_unfinished() && own::is_interrupted() {
+    if writer.has_unfinished() && signals::is_interrupted() {
         return Err(stopped(writer, &"a signal has ended the input within this record"));
     }
     writer.end_record(now()).map_err(|error| refused(writer, &error))?;

@@ -156,7 +156,7 @@ pub(crate) struct MountArgs {
     pub log_file: Option<PathBuf>,
 }
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes", "max_decoded_bytes"], RECOVER_EXAMPLES))]
 pub(crate) struct RecoverArgs {
     #[arg(help = STOPPED_SOURCE)]

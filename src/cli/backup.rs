@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::args::BackupArgs;
 use super::columns;
-use super::job::{Interruption, print_faults, warn_of_read_rate};
+use super::job::{print_faults, warn_of_read_rate, with_warnings};
 use super::ls::{human, with_unit};
 use super::messages::{counted, result_bytes};
 use super::source_losses;
@@ -98,10 +98,10 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let store = Arc::new(store);
     if let Some(shard) = args.shard {
         let upload = |observer: Observer<'_>| uploading::upload(&opened, &store, &request, shard, observer);
-        return Ok(report_shard(args, shard, &Interruption::default().observe(upload)?));
+        return Ok(report_shard(args, shard, &with_warnings(upload)?));
     }
     let Outcome { run, topics, endangered_runs, faults, is_removal_stopped, removed_runs, deleted_files } =
-        Interruption::default().observe(|observer| run::take(&opened, &store, &request, observer))?;
+        with_warnings(|observer| run::take(&opened, &store, &request, observer))?;
     print_faults("not saved", &faults);
     report_spared(&run.kept);
     report_shorter_keep(args, &run, &endangered_runs);
@@ -183,7 +183,7 @@ pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 pub(super) fn prune(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let store = Arc::new(open_store(args, &args.source)?.0);
     let keep = args.keep.context("--prune needs --keep")?;
-    let plan = Interruption::default().observe(|observer| Plan::new(&store, keep, args.grace, observer))?;
+    let plan = with_warnings(|observer| Plan::new(&store, keep, args.grace, observer))?;
     report_spared(&plan.kept);
     if args.execute {
         plan.execute()?;

@@ -12,13 +12,11 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 
-use super::own;
-use crate::format::names;
+use super::job::with_warnings;
+use crate::jobs::directories::locking;
 use crate::log::problem::Kind;
-use crate::log::source::local::data_directories;
 use crate::mount::FS_TYPE;
 use crate::mount::mountinfo::Mounts;
-use crate::write::append::lock::DirectoryLock;
 
 /// How long the sync may take. After that time the file system is unmounted without it.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
@@ -99,7 +97,7 @@ pub(super) fn report(source: &str, synced: io::Result<Synced>) -> anyhow::Result
 /// # Errors
 /// If the sync has failed, or the logs were not closed cleanly.
 pub(super) fn wait(source: &str, synced: io::Result<Synced>) -> anyhow::Result<()> {
-    own::wait_until_closed(source);
+    with_warnings(|observer| locking::wait_until_closed(source, observer));
     match (report(source, synced), check_closed(source)) {
         (Err(first), Err(second)) => {
             eprintln!("topicfs: {first}");
@@ -110,16 +108,10 @@ pub(super) fn wait(source: &str, synced: io::Result<Synced>) -> anyhow::Result<(
 }
 
 fn check_closed(source: &str) -> anyhow::Result<()> {
-    for directory in data_directories(source).unwrap_or_default() {
-        // If another process has locked the directory, it has removed the clean-shutdown file.
-        let is_closed = directory.join(names::CLEAN_SHUTDOWN).exists() || DirectoryLock::is_taken(&directory);
-        if !is_closed {
-            return Err(anyhow!(
-                "unmounted, but the logs in {} were not closed cleanly; the mount's log says why. The next mount, or a \
-                 broker, recovers them when it starts",
-                directory.display()
-            ));
-        }
-    }
-    Ok(())
+    let Some(directory) = locking::first_unclean(source) else { return Ok(()) };
+    Err(anyhow!(
+        "unmounted, but the logs in {} were not closed cleanly; the mount's log says why. The next mount, or a \
+         broker, recovers them when it starts",
+        directory.display()
+    ))
 }

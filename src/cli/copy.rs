@@ -13,17 +13,19 @@ use super::messages::{counted, with_causes};
 use super::mount;
 use super::report::{ReportArgs, print_json};
 use super::status::FOUND_WRONG;
-use super::{named, own, paths};
+use super::{named, paths};
 use crate::config::Config;
 use crate::format::names::is_valid_topic;
 use crate::jobs::copy;
 use crate::jobs::copy::request::Request;
 use crate::jobs::copy::source::Source;
 use crate::jobs::copy::state::{Place, State};
-use crate::jobs::destination::check_topic;
+use crate::jobs::destination::{Destination, brokers_for_appending, check_topic};
+use crate::jobs::directories::output::create_empty_directory;
 use crate::live::names_cluster;
 use crate::log::pattern::has_wildcards;
 use crate::log::source::local::data_directories;
+use crate::mount::sys;
 
 /// Runs `topicfs copy`.
 pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
@@ -37,7 +39,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     check_topic(topic)?;
     if args.create && is_new_directory(&spec) {
         let sources = data_directories(&source_spec).unwrap_or_default();
-        own::create_empty_directory("the destination", Path::new(&spec), &sources)?;
+        create_empty_directory("the destination", Path::new(&spec), &sources)?;
         eprintln!("topicfs: created the data directory {spec}");
     }
     let CopyArgs { create, append, resume, layout, .. } = *args;
@@ -49,7 +51,10 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
         append,
         resume,
     };
-    let destination = match own::destination(&spec, &config, own::lock_for_mount) {
+    sys::raise_open_files_limit();
+    let open =
+        |brokers| interruption.observe(|observer| Destination::open(&spec, &config, brokers, observer));
+    let destination = match brokers_for_appending(&spec, &config).and_then(open) {
         Err(error) if is_new_directory(&spec) => {
             let may_be_topic =
                 args.new_topic.is_none() && is_valid_topic(&spec) && names_cluster(&source_spec);

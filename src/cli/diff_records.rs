@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::args::{DiffArgs, ReportFormat};
 use super::diff_pairs::{Pairing, check_apart};
-use super::job::Interruption;
+use super::job::with_warnings;
 use super::messages::{counted, result_bytes};
 use super::named::{Named, Partitions};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
@@ -50,8 +50,7 @@ pub(super) fn run(args: &DiffArgs, pairing: &Pairing, sources: &[Opened; 2]) -> 
         |opened: &Opened, all: &Partitions| opened.views_of_all(common.iter().map(|name| &*all[*name]));
     let pairs: Vec<_> =
         views(&sources[0], &a)?.into_iter().zip(views(&sources[1], &b)?).map(Into::into).collect();
-    let compared =
-        Interruption::default().observe(|observer| compare([&sources[0], &sources[1]], &pairs, observer))?;
+    let compared = with_warnings(|observer| compare([&sources[0], &sources[1]], &pairs, observer))?;
     let mut code = 0;
     let is_whole_in_b = |topic: &str| pairing.renames.old_name(topic).is_some_and(|old| named.has_whole(old));
     let mut gaps = source_gaps(&sources[0], &a, &|topic| named.has_whole(topic));

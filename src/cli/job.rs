@@ -9,8 +9,8 @@ use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 
 use super::args::OptionArgs;
-use super::own;
 use crate::config::Config;
+use crate::jobs::directories::locking;
 use crate::jobs::observer::{Event, Observer};
 use crate::live::names_cluster;
 use crate::mount::sys::{self, SignalSet};
@@ -35,7 +35,7 @@ impl Interruption {
             let Some(signal) = signals.wait(None) else { return };
             noted.store(signal, Ordering::Relaxed);
             signals.wait(Some(STOPPING_TIME));
-            own::close_all();
+            locking::close_all();
             end_by(signal);
         };
         std::thread::Builder::new().name("signals".to_owned()).spawn(catch).context("starting a thread")?;
@@ -62,6 +62,11 @@ impl Interruption {
             signal => end_by(signal),
         }
     }
+}
+
+/// Runs a job that no signal stops, and shows its warnings and its steps.
+pub(super) fn with_warnings<T>(job: impl FnOnce(Observer<'_>) -> T) -> T {
+    Interruption::default().observe(job)
 }
 
 fn end_by(signal: i32) -> ! {

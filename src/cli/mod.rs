@@ -27,7 +27,7 @@
 //! | [`truncate`] | truncates a log at an offset |
 //! | `usage`, `habits` | say what is wrong with a command line; find the line to type instead |
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
-//! | `own`, `named` | lock data directories for writing; select partitions by name |
+//! | `signals`, `named` | close data directories when a signal arrives; parse the names of partitions |
 //! | [`dump`] | prints single files like kafka-dump-log |
 //! | [`verify`], `verdict` | check all files; say whether a broker will start |
 //! | `cache` | shows or empties the cache |
@@ -90,7 +90,6 @@ mod messages;
 pub(crate) mod mount;
 mod named;
 mod output;
-mod own;
 mod paths;
 mod pretty;
 mod printer;
@@ -103,6 +102,7 @@ mod report;
 mod restore;
 mod restore_steps;
 pub(crate) mod salvage;
+mod signals;
 mod source_losses;
 mod splits;
 mod status;

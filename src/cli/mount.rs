@@ -9,18 +9,22 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow};
 
 use super::args::{HelperArgs, MountArgs, OptionArgs, UmountArgs};
+use super::job::with_warnings;
 use super::logging::{self, Level, LogDestination, Syslog, open_file};
 use super::messages::with_causes;
 use super::progress::{Audience, Display};
 use super::readers;
 use super::status::COULD_NOT_RUN;
-use super::{closed, own, team};
+use super::{closed, team};
 use crate::client::Settings;
 use crate::config::{Config, MountOptions, WrittenBy};
 use crate::fs::attributes::rights::Team;
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
 use crate::fuse::{Adapter, forget, touch};
+use crate::jobs::destination::brokers_for_appending;
+use crate::jobs::directories::locking;
+use crate::jobs::directories::recovery::lock_for_appending;
 use crate::live::{CLUSTER_SCHEME, names_cluster, registry_of};
 use crate::mount::MountError;
 use crate::mount::background::{self, Process, Reporter};
@@ -242,7 +246,7 @@ fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
 
 /// Mounts, reports that, and serves until the mount ends.
 fn serve(job: MountJob, reporter: Reporter) -> anyhow::Result<ExitCode> {
-    let _closing = own::ClosingAtExit;
+    let _closing = locking::ClosingAtExit;
     sys::on_closed_pipe(ClosedPipe::Fails);
     match start(job, &reporter) {
         Ok((mounted, fs)) => {
@@ -279,7 +283,7 @@ fn stop_while_open(fs: &Arc<Fs>) {
         );
     });
     if !closed.is_ok_and(|closed| is_all_stored(fs, &closed)) {
-        own::close_all();
+        locking::close_all();
         std::process::exit(COULD_NOT_RUN.into());
     }
 }
@@ -319,14 +323,12 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
     let served = serving.clone();
     let signals = Signals::take_with(hangup, move || {
         served.get().into_iter().for_each(stop_while_open);
-        own::close_all();
+        locking::close_all();
     })?;
     let display = Display::start(Audience::Terminal);
-    let has_directories = config.mount.append && own::brokers_for_appending(&source, &config)?.is_none();
-    let owned = if has_directories { own::lock_for_mount(&source, &config)? } else { Vec::new() };
-    for directory in &owned {
-        own::warn_about_cluster(directory);
-    }
+    let has_directories = config.mount.append && brokers_for_appending(&source, &config)?.is_none();
+    let lock = || with_warnings(|observer| lock_for_appending(&source, &config, observer));
+    let owned = if has_directories { lock()? } else { Vec::new() };
     let fs = match open(&source, &config) {
         Ok(fs) => fs,
         Err(error) => {

@@ -5,16 +5,14 @@ use std::process::ExitCode;
 use serde_json::json;
 
 use super::args::RecoverArgs;
+use super::job::with_warnings;
 use super::messages::counted;
-use super::own;
-use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
+use super::signals;
 use super::status::FOUND_WRONG;
-use crate::config::Config;
-use crate::log::source::local::data_directories;
+use crate::jobs::directories::recovery;
 use crate::units::TopicPartition;
 use crate::units::printable::quoted;
-use crate::write::append::owned::plan_recovery;
 use crate::write::append::recovery::{Plan, RecoveryError};
 
 /// The sums over all partitions.
@@ -36,52 +34,26 @@ struct Totals {
 /// If the command can't run.
 pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
-    let typed_source = quoted(&args.source);
-    let args = &RecoverArgs { source, ..args.clone() };
-    let totals = if args.dry_run { dry_run(args, &config)? } else { recover(args, &config)? };
-    totals.print(&typed_source);
+    let quarantine = args.quarantine.as_deref();
+    let mut totals = Totals::default();
+    let report = |name: &TopicPartition, plan: &Result<Plan, RecoveryError>| {
+        let is_done = totals.add(args, name, plan) && !args.dry_run;
+        print_plan(args.report, name, plan, if is_done { "" } else { "would be " });
+    };
+    if args.dry_run {
+        with_warnings(|observer| recovery::dry_run(&source, &config, quarantine, observer, report))?;
+    } else {
+        signals::close_on_signals()?;
+        recovery::run(&source, &config, quarantine, report)?;
+    }
+    totals.print(&quoted(&args.source));
     Ok(if totals.unrecovered == 0 { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
-}
-
-/// Prints what recovery would do.
-fn dry_run(args: &RecoverArgs, config: &Config) -> anyhow::Result<Totals> {
-    let configs = Configs::new(&args.source, config);
-    let limits = config.options.of_source().limits;
-    let mut totals = Totals::default();
-    let directories = own::check_lock(&args.source)?;
-    if let Some(quarantine) = &args.quarantine {
-        own::check_empty_directory("quarantine", quarantine, &directories)?;
-    }
-    for directory in directories {
-        for partition in plan_recovery(&directory, limits, &|name| configs.interval_of(name))? {
-            print_plan(args.report, &partition.name, &partition.plan, "would be ");
-            totals.add(args, &partition.name, &partition.plan);
-        }
-    }
-    Ok(totals)
-}
-
-/// Recovers all partitions, except those that need a quarantine if none is given.
-fn recover(args: &RecoverArgs, config: &Config) -> anyhow::Result<Totals> {
-    if let Some(quarantine) = &args.quarantine {
-        own::create_empty_directory("quarantine", quarantine, &data_directories(&args.source)?)?;
-    }
-    let configs = Configs::new(&args.source, config);
-    let mut totals = Totals::default();
-    for directory in own::lock(&args.source, config)? {
-        own::recover(&directory, &configs, args.quarantine.as_deref(), |name, plan| {
-            let is_done = totals.add(args, name, plan);
-            print_plan(args.report, name, plan, if is_done { "" } else { "would be " });
-        })?;
-        directory.close()?;
-    }
-    Ok(totals)
 }
 
 impl Totals {
     /// Counts a partition. Returns whether it can be recovered.
     fn add(&mut self, args: &RecoverArgs, name: &TopicPartition, plan: &Result<Plan, RecoveryError>) -> bool {
-        let is_recoverable = own::is_recoverable(name, plan, args.quarantine.as_deref());
+        let is_recoverable = recovery::is_recoverable(name, plan, args.quarantine.as_deref());
         self.unrecovered += usize::from(!is_recoverable);
         self.skipped += usize::from(plan.is_err());
         if let Ok(plan) = plan {

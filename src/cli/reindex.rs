@@ -1,30 +1,25 @@
 //! `topicfs reindex`: rebuilds indexes, producer snapshots and leader epochs from the logs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
 use super::args::ReindexArgs;
+use super::job::with_warnings;
 use super::messages::counted;
 use super::named::Named;
-use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
-use super::{named, own};
+use super::{named, signals};
 use crate::config::Config;
 use crate::format::names::PartitionDir;
+use crate::jobs::directories::reindex;
 use crate::log::LogError;
 use crate::log::batches::scan::too_large::TooLarge;
-use crate::log::metadata::Cluster;
 use crate::log::problem::Kind;
-use crate::storage::files;
-use crate::storage::files::disk::SystemDisk;
-use crate::threads::progress::{Step, Total};
 use crate::units::TopicPartition;
-use crate::write::append::owned::OwnedDirectory;
-use crate::write::append::written_down::{self, Checkpoints};
-use crate::write::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes};
+use crate::write::upkeep::reindex::{ReindexError, Reindexed};
 
 /// Runs `topicfs reindex`.
 ///
@@ -32,18 +27,19 @@ use crate::write::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes
 /// If the command can't run.
 pub(crate) fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
-    let args = &ReindexArgs { source, ..args.clone() };
     let mut results = Results {
         report: args.report,
         would_be: if args.dry_run { "would be " } else { "" },
         ..Results::default()
     };
     if let Some(out) = &args.into {
-        elsewhere(args, out, &config, &mut results)?;
+        elsewhere(&source, &config, &args.partitions, out, &mut results)?;
     } else if args.dry_run {
-        dry_run(args, &config, &mut results)?;
+        let report = |name: &TopicPartition, made| results.add(name, made);
+        with_warnings(|observer| reindex::dry_run(&source, &config, &args.partitions, observer, report))?;
     } else {
-        in_place(args, &config, &mut results)?;
+        signals::close_on_signals()?;
+        reindex::in_place(&source, &config, &args.partitions, |name, made| results.add(name, made))?;
     }
     results.summary();
     Ok(ExitCode::from(results.status))
@@ -61,10 +57,16 @@ struct Results {
     right: usize,
 }
 
-fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Results) -> anyhow::Result<()> {
-    let source = crate::reader::opening::open_catalog(&args.source, &mut config.options.clone())?;
+fn elsewhere(
+    spec: &str,
+    config: &Config,
+    names: &[String],
+    out: &Path,
+    results: &mut Results,
+) -> anyhow::Result<()> {
+    let source = crate::reader::opening::open_catalog(spec, &mut config.options.clone())?;
     source.keep_first_copies();
-    let selection = Named::new(&args.partitions)?;
+    let selection = Named::new(names)?;
     let partitions = selection.partitions(&source);
     // These directories may be partitions, or hold some.
     for note in source.tree().notes.iter().filter(|note| note.kind == Kind::Unreadable) {
@@ -79,74 +81,7 @@ fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Resu
     }
     selection
         .check(partitions.values().map(|partition| &partition.name), |name| source.rescue_advice(name))?;
-    own::create_empty_directory("into", out, &source.directories())?;
-    let configs =
-        Configs { options: &config.options, cluster: Cluster::of(&source, config.options.of_source()) };
-    let step = Step::begin("indexing", Total::Partitions(partitions.len() as u64));
-    for (text, partition) in &partitions {
-        step.set_label(text);
-        let sizes = sizes(&configs, &partition.name);
-        let made = reindex::elsewhere(partition, out, sizes, &SystemDisk, &|_| ());
-        results.add(&partition.name, made.map_err(Into::into));
-        step.advance(1);
-    }
-    Ok(())
-}
-
-fn dry_run(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyhow::Result<()> {
-    let directories = own::check_lock(&args.source)?;
-    let (configs, limits) = (Configs::new(&args.source, config), config.options.of_source().limits);
-    let all = selected_partitions(directories.iter().map(PathBuf::as_path), &args.source, &args.partitions)?;
-    for (directory, partitions) in directories.iter().zip(all) {
-        let written = Checkpoints::read(directory);
-        for (name, path) in partitions {
-            let (log_start, how) = (written.bounds(&name).log_start, (sizes(&configs, &name), limits));
-            results.add(&name, reindex::in_place(&name, &path, log_start, how, Output::Nowhere, &|_| ()));
-        }
-    }
-    Ok(())
-}
-
-fn in_place(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyhow::Result<()> {
-    let owned = own::lock(&args.source, config)?;
-    let configs = Configs::new(&args.source, config);
-    let all = selected_partitions(owned.iter().map(OwnedDirectory::path), &args.source, &args.partitions)?;
-    let step = Step::begin("indexing", Total::Bytes(bytes_of(all.iter().flatten().map(|(_, path)| &**path))));
-    for (directory, partitions) in owned.iter().zip(all) {
-        for (name, path) in partitions {
-            step.set_label(&named::text(&name));
-            let made = directory.reindex(&name, &path, sizes(&configs, &name), &|bytes| step.advance(bytes));
-            results.add(&name, made);
-        }
-    }
-    Ok(owned.iter().try_for_each(OwnedDirectory::close)?)
-}
-
-/// For each data directory, the partitions that the arguments select. Fails if an argument selects none.
-pub(super) fn selected_partitions<'a>(
-    directories: impl Iterator<Item = &'a Path>,
-    source: &str,
-    names: &[String],
-) -> anyhow::Result<Vec<Vec<(TopicPartition, PathBuf)>>> {
-    let selection = Named::new(names)?;
-    let mut all = directories.map(written_down::partitions).collect::<Result<Vec<_>, _>>()?;
-    for partitions in &mut all {
-        partitions.retain(|(name, _)| selection.has(name));
-    }
-    selection.check(all.iter().flatten().map(|(name, _)| name), |name| named::rescue_advice(source, name))?;
-    Ok(all)
-}
-
-pub(super) fn sizes(configs: &Configs<'_>, name: &TopicPartition) -> Sizes {
-    let config = configs.of(name).log_config();
-    Sizes { interval_bytes: config.index_interval_bytes, index_bytes: config.segment_index_bytes }
-}
-
-/// The total size of the logs in some partition directories.
-pub(super) fn bytes_of<'a>(directories: impl Iterator<Item = &'a Path>) -> u64 {
-    let entries = directories.filter_map(|path| files::read_dir(path).ok()).flatten().flatten();
-    let logs = entries.filter(|entry| entry.path().extension().is_some_and(|of| of == "log"));
-    logs.filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum()
+    reindex::elsewhere(&source, config, &partitions, out, |name, made| results.add(name, made))
 }
 
 impl Results {

@@ -10,17 +10,17 @@ use super::args::RestoreArgs;
 use super::columns::{self, cell};
 use super::earlier_runs::EarlierRuns;
 use super::job::{Interruption, load_sides, print_faults};
+use super::local_time;
 use super::ls::with_unit;
 use super::messages::{counted, result_bytes};
 use super::paths::want_only;
 use super::report::print_json;
 use super::restore_steps::Steps;
 use super::status::FOUND_WRONG;
-use super::{local_time, own};
 use crate::archive::backup::manifest::Verdict;
 use crate::config::Config;
 use crate::jobs::backup::rescues::affected_topics;
-use crate::jobs::destination::Destination;
+use crate::jobs::destination::{Destination, brokers_for_appending};
 use crate::jobs::observer::{Observer, with_causes};
 use crate::jobs::renames::Renames;
 use crate::jobs::restore::configs::listed;
@@ -48,8 +48,9 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
         args.from.iter().chain(&args.to).chain(&source_config.options.archives.as_of),
     );
     let mut request = request(args, &source_config)?;
+    sys::raise_open_files_limit();
     // A directory is refused, so none is locked.
-    let destination = own::destination(&spec, &config, |_, _| Ok(Vec::new()))?;
+    let destination = Destination::new(&spec, &config, brokers_for_appending(&spec, &config)?, Vec::new());
     want_only(&mut source_config.options, &args.selection.topics);
     let source = open_uncached(&source_spec, &source_config)?;
     if args.affected {

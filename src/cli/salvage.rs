@@ -8,7 +8,7 @@ use anyhow::bail;
 use serde_json::{Value, json};
 
 use super::args::{ReportFormat, SalvageArgs};
-use super::job::Interruption;
+use super::job::with_warnings;
 use super::messages::counted;
 use super::status::FOUND_WRONG;
 use crate::archive::backup::manifest::Verdict;
@@ -57,8 +57,7 @@ pub(crate) fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let (report, verdict) = if args.flatten {
         let opened = crate::reader::opening::uncached(source, config);
         let request = flatten::Request { out: &args.out, options, cuts_disks: args.cut };
-        let (report, verdict) =
-            Interruption::default().observe(|observer| flatten::run(&opened, plan, &request, observer))?;
+        let (report, verdict) = with_warnings(|observer| flatten::run(&opened, plan, &request, observer))?;
         (report, Some(verdict))
     } else {
         if args.reset_epochs {

@@ -2,25 +2,21 @@
 
 use std::fmt::Write as _;
 use std::io::{BufRead, IsTerminal, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::anyhow;
 use serde_json::json;
 
 use super::args::TruncateArgs;
+use super::job::with_warnings;
 use super::messages::counted;
 use super::output::Stderr;
-use super::own::Configs;
 use super::report::print_json_of;
-use super::{named, own};
-use crate::config::Config;
-use crate::log::source::local::data_directories;
-use crate::opened::writers::cluster_of;
+use super::{named, signals};
+use crate::jobs::directories::truncate::{self, LockedPartition, Request};
 use crate::units::printable::escape_lines;
-use crate::units::{Offset, Timestamp, TopicPartition};
-use crate::write::append::owned::{OwnedDirectory, recovery_input_in};
-use crate::write::append::written_down;
+use crate::units::{Offset, Timestamp};
 use crate::write::upkeep::truncation::{RemovedBatches, Truncation};
 
 /// Runs `topicfs truncate`.
@@ -29,95 +25,45 @@ use crate::write::upkeep::truncation::{RemovedBatches, Truncation};
 /// If the command can't run, or the user doesn't confirm.
 pub(crate) fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
-    let args = &TruncateArgs { source, ..args.clone() };
     let name = named::parse(&args.partition)?;
+    let request = Request { name: &name, to: Offset(args.to), keep: args.keep.as_deref() };
     if args.dry_run {
-        dry_run(args, &name, &config)?;
-        return Ok(ExitCode::SUCCESS);
+        let truncation = with_warnings(|observer| truncate::dry_run(&source, &config, &request, observer))?;
+        if args.report.json {
+            print_json(&truncation, args);
+        } else {
+            print!("{}", text(&truncation, "would be "));
+        }
+    } else {
+        signals::close_on_signals()?;
+        truncate::with_locked(&source, &config, &request, |partition| cut(args, partition))?;
     }
-    if let Some(keep) = &args.keep {
-        own::create_empty_directory("keep", keep, &data_directories(&args.source)?)?;
-    }
-    let owned = own::lock_and_recover(&args.source, &config)?;
-    let cut = cut(args, &name, &config, &owned);
-    let closed = owned.iter().try_for_each(OwnedDirectory::close);
-    cut?;
-    closed?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints what would be cut. This works while a broker is running.
-fn dry_run(args: &TruncateArgs, name: &TopicPartition, config: &Config) -> anyhow::Result<()> {
-    let interval = Configs::new(&args.source, config).interval_of(name);
-    if let Some(keep) = &args.keep {
-        own::check_empty_directory("keep", keep, &data_directories(&args.source)?)?;
+fn cut(args: &TruncateArgs, partition: &LockedPartition<'_>) -> anyhow::Result<()> {
+    // The question comes first, since preparing the cut already repairs the end of the log.
+    let is_confirmed = !args.yes && ask(partition, args.keep.as_deref())?;
+    let truncation = partition.prepare()?;
+    if !is_confirmed && !args.report.json {
+        print!("{}", text(&truncation, ""));
     }
-    for directory in own::check_lock_and_recovery(&args.source, config)? {
-        if let Some(path) = find(&directory, name)? {
-            let known = recovery_input_in(&directory, name, interval, config.options.of_source().limits);
-            let truncation = Truncation::new(&path, name, Offset(args.to), &known)?;
-            if args.report.json {
-                print_json(&truncation, args);
-            } else {
-                print!("{}", text(&truncation, "would be "));
-            }
-            return Ok(());
-        }
+    partition.cut(&truncation)?;
+    if args.report.json {
+        print_json(&truncation, args);
     }
-    Err(no_partition(&args.source, name))
-}
-
-fn cut(
-    args: &TruncateArgs,
-    name: &TopicPartition,
-    config: &Config,
-    owned: &[OwnedDirectory],
-) -> anyhow::Result<()> {
-    let interval = Configs::new(&args.source, config).interval_of(name);
-    for directory in owned {
-        let Some(path) = find(directory.path(), name)? else { continue };
-        // The question comes first, since preparing the cut already repairs the end of the log.
-        let is_confirmed = !args.yes && ask(args, name, directory, &path, interval)?;
-        let truncation = directory.truncation(name, &path, Offset(args.to), interval)?;
-        if !is_confirmed && !args.report.json {
-            print!("{}", text(&truncation, ""));
-        }
-        directory.truncate(&truncation, args.keep.as_deref())?;
-        if args.report.json {
-            print_json(&truncation, args);
-        }
-        return Ok(());
-    }
-    Err(no_partition(&args.source, name))
+    Ok(())
 }
 
 /// Shows what will be cut, and asks the user. Returns false if there is nothing to cut.
-fn ask(
-    args: &TruncateArgs,
-    name: &TopicPartition,
-    directory: &OwnedDirectory,
-    path: &Path,
-    interval: u64,
-) -> anyhow::Result<bool> {
-    let truncation =
-        Truncation::new(path, name, Offset(args.to), &directory.recovery_input_of(name, interval))?;
+fn ask(partition: &LockedPartition<'_>, keep: Option<&Path>) -> anyhow::Result<bool> {
+    let truncation = partition.preview()?;
     if truncation.is_empty() {
         return Ok(false);
     }
-    let question = text(&truncation, "will be ") + &warning(directory, args.keep.as_deref());
+    let question = text(&truncation, "will be ") + &warning(partition, keep);
     let input = std::io::stdin();
     confirm(input.is_terminal(), input.lock(), &question).map(|()| true)
-}
-
-/// Finds the directory of a partition.
-fn find(directory: &Path, name: &TopicPartition) -> anyhow::Result<Option<PathBuf>> {
-    let found = written_down::current_partitions(directory)?.into_iter().find(|(found, _)| found == name);
-    Ok(found.map(|(_, path)| path))
-}
-
-fn no_partition(source: &str, name: &TopicPartition) -> anyhow::Error {
-    let name = named::text(name);
-    anyhow!("{name}: {}", named::rescue_advice(source, &name).as_deref().unwrap_or(named::NO_PARTITION))
 }
 
 /// Asks the user for confirmation.
@@ -134,17 +80,17 @@ fn confirm(is_terminal: bool, mut input: impl BufRead, question: &str) -> anyhow
 }
 
 /// The consequences that the user must know before confirming.
-fn warning(directory: &OwnedDirectory, keep: Option<&Path>) -> String {
+fn warning(partition: &LockedPartition<'_>, keep: Option<&Path>) -> String {
     let mut text = match keep {
         Some(keep) => format!("The removed data is saved in {}.\n", keep.display()),
         None => "The removed data is not saved; --keep DIR saves it.\n".to_owned(),
     };
-    if let Some(cluster) = cluster_of(directory) {
+    if let Some(cluster) = partition.cluster() {
         let _ = writeln!(
             text,
             "{} belongs to a broker of cluster {cluster}: as a follower, it fetches the removed records again from the leader;\n\
              as the leader, it makes its followers truncate too.",
-            directory.path().display()
+            partition.data_directory().display()
         );
     }
     text

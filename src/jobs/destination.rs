@@ -8,6 +8,8 @@ use anyhow::bail;
 use crate::client::{Cluster, Intent, Settings};
 use crate::config::Config;
 use crate::format::names;
+use crate::jobs::directories::recovery::lock_for_appending;
+use crate::jobs::observer::Observer;
 use crate::jobs::refused_configs;
 use crate::log::metadata::{self, ClusterConfigs, TopicInCluster};
 use crate::log::notes::{Notes, TopicNote};
@@ -70,6 +72,20 @@ impl LazySource {
     }
 }
 
+/// Returns the settings for appending through the brokers that a SOURCE names. `None` if it names data directories.
+///
+/// # Errors
+/// If the address can't be used, or names the replicas of one broker.
+pub(crate) fn brokers_for_appending(source: &str, config: &Config) -> anyhow::Result<Option<Settings>> {
+    let settings = config.options.cluster_settings(source)?;
+    match settings.as_ref().and_then(|settings| settings.replica) {
+        Some(id) => {
+            bail!("{source}: a single replica can only be read; leave out /broker-{id} to append")
+        }
+        None => Ok(settings),
+    }
+}
+
 /// Refuses the name of a topic that can't be written to.
 pub(crate) fn check_topic(topic: &str) -> anyhow::Result<()> {
     if names::INTERNAL_TOPICS.contains(&topic) {
@@ -79,6 +95,17 @@ pub(crate) fn check_topic(topic: &str) -> anyhow::Result<()> {
 }
 
 impl<'a> Destination<'a> {
+    /// Opens the live cluster of `brokers`. Without them, it locks and recovers the data directories of `spec`.
+    pub(crate) fn open(
+        spec: &'a str,
+        config: &'a Config,
+        brokers: Option<Settings>,
+        observer: Observer<'_>,
+    ) -> anyhow::Result<Self> {
+        let owned = if brokers.is_some() { Vec::new() } else { lock_for_appending(spec, config, observer)? };
+        Ok(Self::new(spec, config, brokers, owned))
+    }
+
     /// Takes a live cluster, or else data directories that are locked and recovered.
     pub(crate) fn new(
         spec: &'a str,

@@ -1,4 +1,4 @@
-//! The jobs that read, move or compare whole topics. They read with [`crate::reader`], never print, and know no command line.
+//! The jobs that read, move, compare or repair whole topics. They read with [`crate::reader`], never print, and know no command line.
 //!
 //! | module | content |
 //! |---|---|
@@ -7,14 +7,15 @@
 //! | `cut` | finds the transactions to leave out, so that the rest is consistent |
 //! | `flatten` | `salvage --flatten`: the records of a restore as files, at their old offsets |
 //! | `copy` | transfers the records of one topic, also for a restore |
-//! | `clean` | deletes expired segments on a full disk |
+//! | `directories` | locks, recovers, repairs, reindexes and truncates data directories |
+//! | `clean` | applies retention and compaction, also on a full disk |
 //! | `compare` | compares the committed records of two sources |
 //! | `alignment` | pairs the equal records of two logs with different offsets |
 //! | `cleanup`, `removals` | what Kafka may remove from a topic; tells that from a difference |
 //! | `stream` | gives the records that the flags of `cat` and `tail` choose |
 //! | `splits` | divides topics into pieces for other processes |
 //! | `bookmark` | remembers how far a command has printed |
-//! | `selection`, `renames` | the topics that patterns select; their new names |
+//! | `selection`, `named`, `renames` | the topics that patterns select; the same for partitions; new names of topics |
 //! | `shard` | the share of one process in a backup or a restore |
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
 //! | `handover` | reads the groups again if their coordinators change |
@@ -36,9 +37,11 @@ pub(crate) mod copy;
 pub(crate) mod cut;
 mod descriptions;
 pub(crate) mod destination;
+pub(crate) mod directories;
 mod faults;
 pub(crate) mod flatten;
 mod handover;
+pub(crate) mod named;
 pub(crate) mod observer;
 mod refused_configs;
 pub(crate) mod removals;

@@ -52,7 +52,7 @@ Examples:
 
 The exit status is 1 if the copies differ.";
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes"], TRUNCATE_EXAMPLES))]
 #[group(id = "cut_bytes", multiple = true, required = true, args = ["keep", "discard", "dry_run"])]
 pub(crate) struct TruncateArgs {
@@ -98,7 +98,7 @@ Examples:
 
 `topicfs diff` prints the offset at which two replicas diverge.";
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "segment.index.bytes", "max_batch_bytes"], REINDEX_EXAMPLES))]
 pub(crate) struct ReindexArgs {
     /// The data directories of a stopped broker; see "Sources" below. With --into, it can also be a partition directory, a segment, a tar file, a backup or s3://BUCKET/PREFIX

@@ -8,7 +8,7 @@ use crate::cli::report::ReportArgs;
 
 const POLICY: &[&str] = &["cleanup.policy", "retention.ms", "retention.bytes", "min.cleanable.dirty.ratio"];
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = below_flags(Sources::Directories, POLICY, CLEAN_EXAMPLES))]
 pub(crate) struct CleanArgs {
     #[arg(help = STOPPED_SOURCE)]

@@ -5,23 +5,20 @@ use std::sync::atomic::AtomicBool;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::{explained, select_in};
+use super::explained;
 use crate::catalog::Catalog;
 use crate::cli::args::upkeep::CleanArgs;
-use crate::cli::named::{self, Named};
-use crate::cli::own::{self, Configs};
+use crate::cli::job::with_warnings;
+use crate::cli::named::Named;
 use crate::cli::report::print_json_of;
 use crate::config::Config;
 use crate::jobs::clean::Selected;
+use crate::jobs::clean::cleaning::{self, Request};
 use crate::opened::due::{Due, ReasonToKeep, refused_topics};
 use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::units::printable::Printable;
-use crate::write::append::lock::DirectoryLock;
 use crate::write::append::now;
-use crate::write::append::owned::OpenError;
-use crate::write::append::recovery::Plan;
-use crate::write::append::written_down::Checkpoints;
 use crate::write::upkeep::compaction::{Callbacks, CompactionError, RoundCounts, Settings};
 use crate::write::upkeep::policy::Policy;
 use crate::write::upkeep::survey::Survey;
@@ -34,8 +31,9 @@ const THREADS: usize = 8;
 ///
 /// # Errors
 /// If `topicfs clean` couldn't run.
-pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
-    let all = select(args, config)?;
+pub(super) fn run(args: &CleanArgs, request: &Request<'_>) -> anyhow::Result<bool> {
+    let config = request.config;
+    let all = with_warnings(|observer| cleaning::select(request, observer))?;
     let explainer = Explainer { config, key_map_lock: Mutex::new(()) };
     let check_keys = |one: &Selected| explainer.check_keys(&one.survey()?, &one.due);
     let refused = refused_topics(&all, |one| (&one.name, &one.due), check_keys);
@@ -57,21 +55,10 @@ pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
         });
     let Ok(()) = printed;
     // Stray and deleted partitions take space that no policy frees.
-    if let Ok(source) = Catalog::open(&args.source, config.options.of_source()) {
+    if let Ok(source) = Catalog::open(request.source, config.options.of_source()) {
         Named::new(&args.partitions)?.warn_of_abandoned(&source, "not cleaned");
     }
     Ok(all_done)
-}
-
-fn select(args: &CleanArgs, config: &Config) -> anyhow::Result<Vec<Selected>> {
-    let configs = Configs::new(&args.source, config);
-    let named = Named::new(&args.partitions)?.for_deleting();
-    let mut all = Vec::new();
-    for data in own::check_lock_and_recovery(&args.source, config)? {
-        all.extend(select_in(&data, &Checkpoints::read(&data), args, &named, &configs)?);
-    }
-    named.check(all.iter().map(|one| &one.name), |name| named::rescue_advice(&args.source, name))?;
-    Ok(all)
 }
 
 /// Explains the state of partitions without changing them.
@@ -191,16 +178,5 @@ impl Explainer<'_> {
         let options = &self.config.options;
         let limits = options.of_source().limits;
         Settings::new(policy, &due.configs.log_config(), now(), options.appending.dedupe_buffer_bytes, limits)
-    }
-}
-
-impl Selected {
-    /// Checks that the log can be opened for changes.
-    fn check_repair(&self) -> Result<(), OpenError> {
-        // A running broker completes the log when it stops.
-        if self.directory.parent().is_some_and(DirectoryLock::is_taken) {
-            return Ok(());
-        }
-        Plan::with_end(&self.directory, &self.name, &self.recovery)?.without_loss().map(drop)
     }
 }
