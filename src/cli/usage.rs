@@ -3,16 +3,17 @@
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ErrorKind};
-use clap::{Command, CommandFactory as _};
+use clap::{Arg, Command, CommandFactory as _};
 
 use super::args::{TopicFs, brief};
 use super::habits::Guess;
+use super::habits::changes::{CHANGING, WRITERS, harmless_examples};
 use super::habits::kinds::is_place;
-use super::habits::lookup::{Index, WRITERS};
 use super::messages::print_help;
 use super::status::{COULD_NOT_RUN, missing_path};
 use crate::config::has_default_source;
 use crate::format::names::is_valid_topic;
+use crate::opened::hints::near;
 
 /// Prints what clap has returned in place of the arguments. `words` follow the program's name.
 pub(super) fn report(error: &clap::Error, words: &[String]) -> ExitCode {
@@ -95,13 +96,12 @@ fn explain(
     let meant = guess.as_ref().and_then(|guess| topicfs.find_subcommand(&guess.command));
     let meant = meant.filter(|meant| !meant.has_subcommands());
     match (guess, meant, unknown_command) {
-        (Some(guess), Some(meant), _) if !guess.unknown.is_empty() => {
-            unknown_flags(&guess, words, topicfs, meant)
-        }
-        (_, None, Some(word)) => {
-            let (advice, examples) = unknown_word(&word, words, &Index::new(topicfs, command, words));
-            (format!("{cause}; {}", advice.unwrap_or_else(|| see_help(command))), examples)
-        }
+        (Some(guess), Some(meant), _) if !guess.unknown.is_empty() => unknown_flags(&guess, words, meant),
+        (_, None, Some(word)) => match did_you_mean(&word, words, command) {
+            Some(advice) => (format!("{cause}; {advice}"), Vec::new()),
+            None if word.contains(['/', ' ']) => (format!("{cause}; {}", see_help(command)), Vec::new()),
+            None => (format!("{cause}; {}", see_help(command)), harmless_examples(command)),
+        },
         _ if cause == "missing: <PATHS>..." => (missing_path(command.get_name()), Vec::new()),
         (_, meant, _) => {
             let command = meant.unwrap_or(command);
@@ -109,51 +109,46 @@ fn explain(
                 error.kind(),
                 ErrorKind::InvalidValue | ErrorKind::ValueValidation | ErrorKind::ArgumentConflict
             );
-            let examples =
-                if is_of_value { Vec::new() } else { Index::new(topicfs, command, words).usual_examples() };
+            let examples = if is_of_value { Vec::new() } else { harmless_examples(command) };
             (format!("{cause}; {}", see_help(command)), examples)
         }
     }
 }
 
-fn unknown_flags(
-    guess: &Guess,
-    words: &[String],
-    topicfs: &Command,
-    command: &Command,
-) -> (String, Vec<String>) {
-    let index = Index::new(topicfs, command, words);
+fn unknown_flags(guess: &Guess, words: &[String], command: &Command) -> (String, Vec<String>) {
     let cause = format!("`topicfs {}` has no flag {}", guess.command, guess.unknown.join(", "));
-    if let Some(advice) = guess.unknown.iter().find_map(|flag| did_you_mean(flag, words, &index)) {
+    if let Some(advice) = guess.unknown.iter().find_map(|flag| did_you_mean(flag, words, command)) {
         return (format!("{cause}; {advice}"), Vec::new());
     }
-    let hits = index.search(&guess.unknown);
-    // A flag that the help knows may be meant to limit what is written, as `--dry-run` is. So may a short one.
-    let is_short = guess.unknown.iter().any(|flag| !flag.starts_with("--"));
-    let is_risky = WRITERS.contains(&command.get_name()) && (is_short || !hits.is_empty());
-    let line = guess.line.as_ref().filter(|_| !is_risky);
+    // The flag may be meant to limit what is written, as `--dry-run` is.
+    let line = guess.line.as_ref().filter(|_| !WRITERS.contains(&command.get_name()));
     let advice = line.map_or_else(|| see_help(command), |line| format!("without it, the line is {line}"));
-    (format!("{cause}; {advice}"), if hits.is_empty() { index.usual_examples() } else { hits })
+    (format!("{cause}; {advice}"), harmless_examples(command))
 }
 
-fn unknown_word(word: &str, words: &[String], index: &Index<'_>) -> (Option<String>, Vec<String>) {
-    if let Some(advice) = did_you_mean(word, words, index) {
-        return (Some(advice), Vec::new());
-    }
-    if word.contains(['/', ' ']) {
-        return (None, Vec::new());
-    }
-    let hits = index.search(&[word.to_owned()]);
-    (None, if hits.is_empty() { index.usual_examples() } else { hits })
-}
-
-/// clap's own guesses go by spelling alone: it answers `--delete` with `--execute`.
-fn did_you_mean(typed: &str, words: &[String], index: &Index<'_>) -> Option<String> {
-    let meant = index.mistyped(typed)?;
+fn did_you_mean(typed: &str, words: &[String], command: &Command) -> Option<String> {
+    let meant = mistyped(typed, command)?;
     let respelled =
         Vec::from_iter(words.iter().map(|word| if word == typed { &meant } else { word }).cloned());
     let advice = Guess::new(&respelled).and_then(|guess| guess.advice());
     Some(advice.unwrap_or_else(|| format!("did you mean {meant}?")))
+}
+
+/// Returns the subcommand or flag of which `typed` is a misspelling.
+///
+/// clap's own guesses would answer `--delete` with `--execute`, and have no answer to `cta`.
+fn mistyped(typed: &str, command: &Command) -> Option<String> {
+    let shown = command.get_arguments().filter(|arg| !arg.is_hide_set());
+    let flags = Vec::from_iter(shown.filter_map(Arg::get_long).filter(|flag| !CHANGING.contains(flag)));
+    let (word, dashes, names) = match typed.strip_prefix("--") {
+        Some(word) => (word, "--", flags),
+        // As in `topicfs version`.
+        None if flags.contains(&typed) => (typed, "--", flags),
+        None => (typed, "", command.get_subcommands().map(Command::get_name).collect()),
+    };
+    // People get the first letter right: `send` doesn't mean `head`.
+    let meant = near(word, names.into_iter().filter(|name| name.get(..1) == word.get(..1)))?;
+    Some(format!("{dashes}{meant}")).filter(|meant| meant != typed)
 }
 
 fn see_help(command: &Command) -> String {

@@ -85,7 +85,7 @@ fn directories_and_forgotten_words_get_a_suggestion() {
         ("cat data/orders-0", 2, "missing: <PATHS>...; try `topicfs cat data orders/0`".to_owned()),
         ("tail orders/0/log", 2, needs("tail")),
         ("tail -5 orders/0/log", 2, needs("tail")),
-        ("version", 2, "unknown command 'version'; see `topicfs --help`\n  topicfs --version".to_owned()),
+        ("version", 2, "unknown command 'version'; did you mean --version?".to_owned()),
         ("cta data orders/0/log", 2, "unknown command 'cta'; did you mean cat?".to_owned()),
     ] {
         let output = run(data.path(), &words.split(' ').collect::<Vec<_>>());

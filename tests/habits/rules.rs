@@ -68,6 +68,7 @@ fn a_path_or_a_word_of_another_kind_gets_a_line_that_does_the_job() {
         ("hed data/orders/1", "head data orders/1"),
         ("count data orders", "cat --count data orders"),
         ("snapshots saved", "backup --list saved"),
+        ("du data", "topics data"),
         ("find data --key order-4711", "grep --key order-4711 '' data"),
         ("reindex data/orders-0/00000000000000000000.index", "reindex --dry-run data orders/0"),
         (
@@ -149,25 +150,18 @@ fn an_error_of_the_mount_helper_offers_no_other_command() {
 }
 
 #[test]
-fn an_unknown_word_is_looked_up_in_the_help() {
+fn an_unknown_word_gets_a_correction_or_the_first_examples() {
     let home = tempfile::tempdir().unwrap();
     for (typed, first) in [
-        ("du data", "topicfs topics --sort size "),
-        ("prune saved", "topicfs backup --prune "),
-        ("schema data sensors", "topicfs ls data sensors/schemas"),
-        ("repair data", "topicfs recover --dry-run "),
-        ("tail --headers data orders", "topicfs tail -5 --pretty "),
-        ("grep --header a=b data", " --in headers "),
-        ("restore --before now saved @", "topicfs restore --to TIME "),
-        ("append --key-field id data orders", "jq -c '{key: .id, value: .}'"),
-        ("groups --delete data", "kafka-consumer-groups --delete"),
         ("head --xyzzy data orders", "topicfs head --pretty "),
+        ("groups --delete data", "topicfs groups "),
         ("xyzzy", "topicfs topics "),
     ] {
         let (_, said) = run(&home, 2, &format!("topicfs {typed}"));
         assert!(said.lines().nth(1).is_some_and(|line| line.contains(first)), "{typed}: {said}");
     }
     says(&home, 2, "topicfs mount --foregrund a b", "has no flag --foregrund; did you mean --foreground?\n");
+    says(&home, 2, "topicfs repair ./data", "try `topicfs recover --dry-run ./data`\n");
     says(&home, 2, "topicfs tail -n x data y", "; see `topicfs tail --help`\n");
     says(
         &home,
@@ -185,7 +179,7 @@ fn an_unknown_flag_is_left_out_of_the_line_unless_that_may_write_more() {
         ("cat --password hush data orders", Some("cat data orders")),
         ("grep --passphrase hush tea data", Some("grep tea data")),
         ("reindex data --force", Some("reindex --dry-run data")),
-        ("backup data saved --incremental", Some("backup data saved")),
+        ("backup data saved --incremental", None),
         ("copy data orders saved --dry-run", None),
         ("append data orders --dry-run", None),
         ("append -n data orders", None),

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::Command;
 
-pub(in crate::cli) const JOBS: [(&str, &[&str]); 6] = [
+const JOBS: [(&str, &[&str]); 6] = [
     ("Read and search", &["topics", "cat", "head", "tail", "grep", "ls", "groups", "splits"]),
     ("Mount", &["mount", "umount", "demo", "index"]),
     ("Write, copy and back up", &["append", "copy", "backup", "restore"]),

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use regex_automata::meta::Regex;
 
+use super::changes::is_changing_option;
 use super::kinds::is_place;
-use super::lookup::is_changing_option;
 use super::table::{ALL, ANY, Effect, HABITS, KCAT, NO_VALUE};
 use super::{Line, is_secret};
 use crate::config::{self, Config, WrittenBy};

@@ -6,15 +6,14 @@
 //! | `table` | the commands and flags of other tools |
 //! | `command`, `flags`, `operands` | each turns its part of the user's words into ours |
 //! | `kinds` | tells sources from topics and files |
-//! | `lookup`, `words` | search the help texts for a word that none of these knows |
+//! | `changes` | the commands and flags that change data |
 
+pub(super) mod changes;
 mod command;
 mod flags;
 pub(super) mod kinds;
-pub(super) mod lookup;
 mod operands;
 mod table;
-mod words;
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -22,7 +21,7 @@ use std::path::Path;
 use clap::{CommandFactory as _, Parser as _};
 
 use super::args::TopicFs;
-use lookup::REPAIRS;
+use changes::REPAIRS;
 
 /// A value with one of these may be a secret, and messages end up in logs.
 const SECRET_MARKS: [&str; 6] = ["pass", "secret", "jaas", "user.info", "token", "key.pem"];

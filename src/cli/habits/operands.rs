@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::Line;
+use super::changes::{CHANGING, REPAIRS};
 use super::kinds::{self, is_place};
-use super::lookup::{CHANGING, REPAIRS};
 use super::table::LOOKING_VERBS;
 use crate::cli::args::parts::operands;
 use crate::config::has_default_source;

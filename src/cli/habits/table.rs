@@ -4,17 +4,18 @@ use Effect::{Advice, Beginning, Command, Flags, Input, Name, Output, Partition, 
 
 /// The first words of a line, and our command for them. It may come with one flag.
 #[rustfmt::skip]
-pub(super) const COMMANDS: [(&str, &str); 11] = [
+pub(super) const COMMANDS: [(&str, &str); 12] = [
     ("topic consume, console consumer, consume, read, logs, get, fetch, print, view, less", "cat"),
     ("count, wc", "cat --count"),
     ("topic produce, console producer, produce, send, write, publish, put, import, load", "append"),
     ("follow, watch, stream", "tail -f"),
     ("search, find", "grep"),
     ("reset offset, reset offsets, group seek, consumer groups, consumers, group, lag", "groups"),
-    ("list, describe, partitions, stat, stats, status", "topics"),
+    ("list, describe, partitions, stat, stats, status, du", "topics"),
     ("cp", "copy"),
     ("snapshots, runs", "backup --list"),
     ("check, fsck, validate, doctor", "verify"),
+    ("repair", "recover"),
     ("compact", "clean"),
 ];
 
