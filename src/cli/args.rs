@@ -46,7 +46,6 @@ pub(crate) use head::HeadArgs;
 pub(crate) use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 use sections::{CONNECTING, OPENING, PATHS, PRINTING, SOURCE, STOPPED_SOURCE, Sources, below_flags};
 use shared::CONFIGURATION;
-pub(super) use shared::warn_if_csv_lacks_values;
 pub(crate) use shared::{OptionArgs, ReportFormat};
 pub(crate) use splits::ProgramArgs;
 pub(crate) use splits::SplitsArgs;

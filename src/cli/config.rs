@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use super::args::{CheckArgs, ConfigArgs, ConfigCommand, warn_if_csv_lacks_values};
-use crate::config::{Config, WrittenBy};
+use super::args::{CheckArgs, ConfigArgs, ConfigCommand};
+use crate::config::{WrittenBy, Config};
 use crate::opened::options::topic_options::TopicRule;
 
 /// Runs `topicfs config`.
@@ -24,7 +24,6 @@ pub(crate) fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
 /// If the file has a mistake, or the source can't be opened. The first mistake is reported with its line and column.
 fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let config = Config::load(Some(&args.file), &[], WrittenBy::Person)?;
-    warn_if_csv_lacks_values(&config);
     let mut lines = vec![format!("{}: fine", args.file.display())];
     if let Some(source) = &args.source {
         let (source, mut own) = Config::load_for(source, Some(&args.file), &[], WrittenBy::Person)?;

@@ -220,13 +220,13 @@ fn the_effective_configuration_is_parsed_back() {
 
 #[test]
 fn sections_are_parsed_in_any_order_and_written_back() {
-    let text = "formats_listed: [txt, csv]\ntopics:\n  '*':\n    tail_records: 5\n  'app-*':\n    value: hex\n    key: base64\n    \
+    let text = "formats_listed: [txt, row]\ntopics:\n  '*':\n    tail_records: 5\n  'app-*':\n    value: hex\n    key: base64\n    \
                 formats_listed: [kv]\n    timezone: Europe/Berlin\n  orders: {on_damage: error}\n  later:\n\
-                formats:\n  csv: '%o,%s\\n'\n  kv: \"%k=%s\\n\"\n  Num-1_x: '%%1'\n";
+                formats:\n  row: '%o,%s\\n'\n  kv: \"%k=%s\\n\"\n  Num-1_x: '%%1'\n";
     let config = read(text).unwrap();
     let options = &config.options;
     let texts: Vec<_> = options.formats.templates().map(|(name, template)| (name, template.text())).collect();
-    assert_eq!(texts, [("csv", "%o,%s\\n"), ("kv", "%k=%s\n"), ("Num-1_x", "%%1")]);
+    assert_eq!(texts, [("row", "%o,%s\\n"), ("kv", "%k=%s\n"), ("Num-1_x", "%%1")]);
     let patterns: Vec<_> = options.topics.iter().map(|rule| rule.pattern.text()).collect();
     assert_eq!(patterns, ["*", "app-*", "orders", "later"]);
     let app = options.of_topic("app-logs");
@@ -236,7 +236,7 @@ fn sections_are_parsed_in_any_order_and_written_back() {
         (vec!["kv".to_owned()], Some("Europe/Berlin"))
     );
     assert_eq!(options.of_topic("orders").on_damage, OnDamage::Error);
-    assert_eq!(options.of_topic("orders").formats_listed, ["txt", "csv"]);
+    assert_eq!(options.of_topic("orders").formats_listed, ["txt", "row"]);
     let written = config.to_yaml();
     let again = read(&written).unwrap();
     assert_eq!((again.to_yaml(), &again.options.topics), (written, &config.options.topics));
@@ -247,25 +247,34 @@ fn errors_of_sections_say_where() {
     let formats = "t.yaml:2:3: formats: ";
     let cases = [
         (
-            "formats:\n  csv: '%o%x'\n",
-            "t.yaml:2:8: formats.csv: `%x` is not a field; the fields are %t %p %o %k %s %K %S %R %T %h %% and %{T:iso}",
+            "formats:\n  row: '%o%x'\n",
+            "t.yaml:2:8: formats.row: `%x` is not a field; the fields are %t %p %o %k %s %K %S %R %T %h %% and %{T:iso}",
         ),
         (
-            "formats:\n  csv: '%o\\xff'\n",
-            "t.yaml:2:8: formats.csv: `\\x` must be followed by a digit from 0 to 9, as in `\\x0ff`; otherwise kcat would not read it as a byte",
+            "formats:\n  row: '%o\\xff'\n",
+            "t.yaml:2:8: formats.row: `\\x` must be followed by a digit from 0 to 9, as in `\\x0ff`; otherwise kcat would not read it as a byte",
         ),
-        ("formats:\n  csv: ''\n", "t.yaml:2:8: formats.csv: the format string is empty"),
+        ("formats:\n  row: ''\n", "t.yaml:2:8: formats.row: the format string is empty"),
         (
-            "formats:\n  csv: 5\n",
-            "t.yaml:2:8: formats.csv: expected a format string such as '%o %s\\n', not `5`",
+            "formats:\n  row: 5\n",
+            "t.yaml:2:8: formats.row: expected a format string such as '%o %s\\n', not `5`",
         ),
         (
-            "formats:\n  csv: %o\n",
+            "formats:\n  row: %o\n",
             "t.yaml:2:8: found character that cannot start any token; put the value in quotes, as in '%o' or '*'",
         ),
-        ("formats:\n  json: '%o'\n", &format!("{formats}`json` is reserved by topicfs; choose another name")),
-        ("formats:\n  TXT: '%o'\n", &format!("{formats}`TXT` is reserved by topicfs; choose another name")),
-        ("formats:\n  key: '%o'\n", &format!("{formats}`key` is reserved by topicfs; choose another name")),
+        (
+            "formats:\n  json: '%o'\n",
+            &format!("{formats}`json` is reserved by topicfs; give this format another name, or remove it"),
+        ),
+        (
+            "formats:\n  TXT: '%o'\n",
+            &format!("{formats}`TXT` is reserved by topicfs; give this format another name, or remove it"),
+        ),
+        (
+            "formats:\n  key: '%o'\n",
+            &format!("{formats}`key` is reserved by topicfs; give this format another name, or remove it"),
+        ),
         (
             "formats:\n  1st: '%o'\n",
             &format!(
@@ -348,14 +357,14 @@ fn errors_of_sections_say_where() {
 fn an_option_applies_to_all_topics_but_rules_of_the_file_stay() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("c.yaml");
-    std::fs::write(&file, "value: hex\ntopics:\n  a: {value: base64}\nformats: {csv: '%o'}\n").unwrap();
-    let words = ["value=json,formats_listed=csv:txt,timezone=europe/berlin".to_owned()];
+    std::fs::write(&file, "value: hex\ntopics:\n  a: {value: base64}\nformats: {row: '%o'}\n").unwrap();
+    let words = ["value=json,formats_listed=row:txt,timezone=europe/berlin".to_owned()];
     let options = Config::load(Some(&file), &words, WrittenBy::Person).unwrap().options;
     assert_eq!(
         (options.of_topic("a").value, options.of_topic("b").value),
         (Encoding::Base64, Encoding::Json)
     );
-    assert_eq!(options.of_topic("c").formats_listed, ["csv", "txt"]);
+    assert_eq!(options.of_topic("c").formats_listed, ["row", "txt"]);
     assert_eq!(options.of_topic("c").timezone.iana_name(), Some("Europe/Berlin"));
     let section = "this is a section of the configuration file; pass that file with `config=FILE`";
     assert_eq!(self::words("topics=a"), Err(format!("-o topics=a: {section}")));
@@ -376,7 +385,7 @@ fn formats_of_the_command_line_override_the_file() {
     assert_eq!(refused("formats=kv"), "-o formats=kv: expected `formats=NAME:FORMAT`");
     assert_eq!(
         refused("formats=txt:%o"),
-        "-o formats=txt:%o: `txt` is reserved by topicfs; choose another name"
+        "-o formats=txt:%o: `txt` is reserved by topicfs; give this format another name, or remove it"
     );
     assert!(refused("formats=a:%x").starts_with("-o formats=a:%x: `%x` is not a field"));
 }

@@ -1,10 +1,5 @@
 //! `.csv` files, read back by an independent parser.
 
-use std::sync::Arc;
-
-use topicfs::internals::opened::options::Options;
-use topicfs::internals::view::formats::format::Formats;
-use topicfs::internals::view::formats::template::Template;
 use topicfs::internals::view::scope::Effort;
 
 use crate::common::model::Numbers;
@@ -63,12 +58,4 @@ fn csv_has_a_header_line_and_the_records_of_the_log() {
             assert_eq!((&row[3], &row[4]), (&field(&record.key), &field(&record.value)), "{csv}");
         }
     }
-    // Who had a format of this name before there was one keeps it.
-    let mut formats = Formats::default();
-    formats.add("csv", Template::parse("%o;%k\\n").expect("a template")).expect("a free name");
-    let options = Options { formats: Arc::new(formats), ..Options::default() };
-    let fs = shown::open(data.path().join("data").to_str().expect("UTF-8"), options);
-    let first = &shown::records(&shown::read(&fs, "orders/0/head-1.jsonl"))[0];
-    let expected = format!("{};{}\n", first.offset, lossy(first.key.as_deref().expect("a key")));
-    assert_eq!(lossy(&shown::read(&fs, "orders/0/head-1.csv")), expected);
 }

@@ -223,10 +223,10 @@ fn run_kcat(broker: &Broker, topic: &str, template: &str) -> Output {
         .unwrap()
 }
 
-const CSV: &str = "formats:\n  csv: '%o,%T,%k,%s\\n'\n";
+const ROW: &str = "formats:\n  row: '%o,%T,%k,%s\\n'\n";
 
-/// The expected output of [`CSV`] for the records of a `.jsonl` file.
-fn csv_of(jsonl: &[u8]) -> Vec<u8> {
+/// The expected output of [`ROW`] for the records of a `.jsonl` file.
+fn rows_of(jsonl: &[u8]) -> Vec<u8> {
     let line = |record: ShownRecord| {
         let text = |bytes: Option<Vec<u8>>| bytes.unwrap_or_default();
         let begin = format!("{},{},", record.offset, record.timestamp).into_bytes();
@@ -238,7 +238,7 @@ fn csv_of(jsonl: &[u8]) -> Vec<u8> {
 #[test]
 fn custom_formats_work_for_all_record_files() {
     let source = source();
-    let fs = open(source.path(), CSV);
+    let fs = open(source.path(), ROW);
     for stem in [
         "log",
         "tail",
@@ -255,16 +255,16 @@ fn custom_formats_work_for_all_record_files() {
         "by-time/2023-11-14T22/1",
     ] {
         for partition in ["odd/0", "odd/0@committed"] {
-            let (path, jsonl) = (format!("{partition}/{stem}.csv"), format!("{partition}/{stem}.jsonl"));
+            let (path, jsonl) = (format!("{partition}/{stem}.row"), format!("{partition}/{stem}.jsonl"));
             let read = shown::read(&fs, &path);
             assert!(!read.is_empty(), "{path}");
-            assert_eq!(read, csv_of(&shown::read(&fs, &jsonl)), "{path}");
+            assert_eq!(read, rows_of(&shown::read(&fs, &jsonl)), "{path}");
             let size = fs.attributes(0, &fs.resolve(&path).unwrap(), Effort::All).unwrap().size;
             assert_eq!(size, read.len() as u64, "{path}");
         }
     }
     for path in
-        ["odd/0/log.CSV", "odd/0/log.kv", "odd/0/info.csv", "odd/0/by-offset/8.csv", "odd/0/dump/x.csv"]
+        ["odd/0/log.ROW", "odd/0/log.kv", "odd/0/info.row", "odd/0/by-offset/8.row", "odd/0/dump/x.row"]
     {
         assert!(fs.resolve(path).is_err(), "{path}");
     }
@@ -274,18 +274,18 @@ fn custom_formats_work_for_all_record_files() {
 #[test]
 fn listings_show_the_configured_formats() {
     let source = source();
-    let rules = "formats_listed: [csv]\ntopics:\n  'old-*':\n    formats_listed: [txt, kv]\n  old-1:\n    listing: full\n  gone: {}\n";
-    let fs = open(source.path(), &format!("{CSV}  kv: '%k=%s\\n'\n{rules}"));
+    let rules = "formats_listed: [row]\ntopics:\n  'old-*':\n    formats_listed: [txt, kv]\n  old-1:\n    listing: full\n  gone: {}\n";
+    let fs = open(source.path(), &format!("{ROW}  kv: '%k=%s\\n'\n{rules}"));
     let names = |path: &str| shown::names(&fs, path);
     let has = |path: &str, name: &str| names(path).iter().any(|other| other == name);
     assert!(
-        has("odd/0", "log.csv")
-            && has("odd/0", "tail.csv")
+        has("odd/0", "log.row")
+            && has("odd/0", "tail.row")
             && !has("odd/0", "log")
             && !has("odd/0", "log.kv")
     );
-    assert!(has("old-0/0", "log") && has("old-0/0", "log.kv") && !has("old-0/0", "log.csv"));
-    assert_eq!(names("odd/0/by-segment"), ["00000000000000000000.csv"]);
+    assert!(has("old-0/0", "log") && has("old-0/0", "log.kv") && !has("old-0/0", "log.row"));
+    assert_eq!(names("odd/0/by-segment"), ["00000000000000000000.row"]);
     assert_eq!(names("old-0/0/by-segment"), ["00000000000000000000", "00000000000000000000.kv"]);
     assert_eq!(names("old-0/0/by-offset"), ["README.txt"]);
     assert_eq!(names("old-1/0/by-offset").len(), 2);

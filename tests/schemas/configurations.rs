@@ -34,20 +34,16 @@ fn each_shipped_configuration_exports_the_values() {
 }
 
 #[test]
-fn a_format_named_csv_without_values_gets_a_warning_until_it_is_renamed() {
+fn a_format_named_csv_is_refused_until_it_is_renamed() {
     let data = with_one_value();
-    for (formats, has_values) in [("csv: '%o,%S'", false), ("sizes: '%o,%S'", true), ("csv: '%o,%s'", true)] {
-        data.write("c.yaml", format!("formats: {{{formats}}}"));
-        assert_eq!(
-            data.output("cat --config c.yaml --format csv data orders").contains("green-tea"),
-            has_values
-        );
-        for command in ["cat --config c.yaml --format csv data orders", "topicfs config check c.yaml data"] {
-            let (code, _, said) = data.run(command);
-            assert_eq!(
-                (code, said.matches("lack the records' values").count()),
-                (0, usize::from(!has_values))
-            );
-        }
+    data.write("c.yaml", "formats: {csv: '%o,%S'}");
+    for command in ["cat --config c.yaml --format csv data orders", "topicfs config check c.yaml data"] {
+        let (code, output, said) = data.run(command);
+        assert_eq!((code, output.as_str()), (2, ""));
+        let advice =
+            "c.yaml:1:11: formats: `csv` is reserved by topicfs; give this format another name, or remove it";
+        assert!(said.contains(advice), "{said}");
     }
+    data.write("c.yaml", "formats: {sizes: '%o,%S'}");
+    assert!(data.output("cat --config c.yaml --format csv data orders").contains("green-tea"));
 }

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::path::PathBuf;
-use std::sync::Once;
 
 use anyhow::{Context, anyhow};
 use clap::Args;
@@ -47,7 +46,6 @@ impl OptionArgs {
     pub(crate) fn load_for_destination(&self, source: &str) -> anyhow::Result<(String, Config)> {
         let (source, config) =
             Config::load_for(source, self.config.as_deref(), &self.options, WrittenBy::Person)?;
-        warn_if_csv_lacks_values(&config);
         Ok((source, self.with_client_flags(config)?))
     }
 
@@ -84,17 +82,4 @@ pub(crate) enum ReportFormat {
     Text,
     /// JSON for scripts
     Json,
-}
-
-/// The examples of earlier releases defined such a `csv`, and people have copied them.
-pub(in crate::cli) fn warn_if_csv_lacks_values(config: &Config) {
-    static WARNED: Once = Once::new();
-    if config.options.formats.templates().any(|(name, own)| name == "csv" && !own.text().contains("%s")) {
-        WARNED.call_once(|| {
-            eprintln!(
-                "topicfs: your format `csv` replaces the built-in one and has no %s, so CSV exports lack the records' values; \
-                 rename or remove it in `formats`"
-            );
-        });
-    }
 }

@@ -316,7 +316,7 @@ mod tests {
     /// The built-in formats and a configured one.
     fn formats() -> Formats {
         let mut formats = Formats::default();
-        formats.add("csv", Template::parse("%o,%s\\n").unwrap()).unwrap();
+        formats.add("row", Template::parse("%o,%s\\n").unwrap()).unwrap();
         formats
     }
 
@@ -332,7 +332,7 @@ mod tests {
     fn the_table_at_the_top() {
         use RangeEnd::{Before, Count, Open};
         let formats = formats();
-        let csv = formats.of_extension("csv").unwrap();
+        let row = formats.of_extension("row").unwrap();
         let cases = [
             ("12", ByOffset::Record(at(12), RecordForm::Value)),
             ("00000000000000000012", ByOffset::Record(at(12), RecordForm::Value)),
@@ -354,9 +354,9 @@ mod tests {
                 "last-9..last-3.tsv",
                 range(Some(OffsetExpr::FromEnd(9)), Before(OffsetExpr::FromEnd(3)), Some(Format::Tsv)),
             ),
-            ("12.csv", ByOffset::Record(at(12), RecordForm::Rendered(csv))),
-            ("1..9.csv", range(Some(at(1)), Before(at(9)), Some(csv))),
-            ("last-9...csv", range(Some(OffsetExpr::FromEnd(9)), Open, Some(csv))),
+            ("12.row", ByOffset::Record(at(12), RecordForm::Rendered(row))),
+            ("1..9.row", range(Some(at(1)), Before(at(9)), Some(row))),
+            ("last-9...row", range(Some(OffsetExpr::FromEnd(9)), Open, Some(row))),
             ("..-3", range(None, Before(OffsetExpr::FromEnd(3)), None)),
             ("12345~7", ByOffset::Record(OffsetExpr::Before(Offset(12345), 7), RecordForm::Value)),
             ("12345+7.json", ByOffset::Record(OffsetExpr::After(Offset(12345), 7), RecordForm::Json)),
@@ -394,8 +394,8 @@ mod tests {
             "x",
             "1.xml",
             "1..2.json",
-            "1.CSV",
-            "1..2.csv2",
+            "1.ROW",
+            "1..2.row2",
             "1..2.key",
             "0x1",
             "1e3",
@@ -464,7 +464,7 @@ mod tests {
             assert_eq!(format_of(&listed_name("log", format, &formats), "log", &formats), Some(format));
         }
         assert_eq!(format_of("log.txt", "log", &formats), Some(Format::Text));
-        for name in ["logs", "log.", "lo", "log.CSV", "log.csv.csv"] {
+        for name in ["logs", "log.", "lo", "log.ROW", "log.row.row"] {
             assert_eq!(format_of(name, "log", &formats), None, "{name}");
         }
     }

@@ -50,13 +50,10 @@ const BUILT_IN: [(Format, &str); 6] = [
     (Format::Text, "txt"),
     (Format::Jsonl, "jsonl"),
     (Format::Tsv, "tsv"),
-    (CSV, "csv"),
+    (Format::Csv, "csv"),
     (Format::Log, "log"),
     (Format::Dump, "dump"),
 ];
-
-/// The only built-in format that a template may replace, since users had `csv` templates before it existed.
-const CSV: Format = Format::Csv;
 
 /// Other names that no template may have, since they are extensions of other files.
 const RESERVED: [&str; 3] = ["json", "key", "follow"];
@@ -127,7 +124,7 @@ pub enum NameError {
     #[error("a format's name must be a letter followed by up to {} letters, digits, `_` and `-`", MAX_NAME - 1)]
     Shape,
     /// The name has another meaning.
-    #[error("`{0}` is reserved by topicfs; choose another name")]
+    #[error("`{0}` is reserved by topicfs; give this format another name, or remove it")]
     Reserved(String),
     /// Another template has this name.
     #[error("`{0}` is set twice")]
@@ -148,8 +145,7 @@ impl Formats {
         if !begins || !fits || name.len() > MAX_NAME {
             return Err(NameError::Shape);
         }
-        let fixed = BUILT_IN.iter().filter(|(format, _)| *format != CSV);
-        let mut reserved = fixed.map(|(_, extension)| *extension).chain(RESERVED);
+        let mut reserved = BUILT_IN.iter().map(|(_, extension)| *extension).chain(RESERVED);
         if reserved.any(|reserved| name.eq_ignore_ascii_case(reserved)) {
             return Err(NameError::Reserved(name.to_owned()));
         }
@@ -177,18 +173,12 @@ impl Formats {
     /// All formats.
     pub fn iter(&self) -> impl Iterator<Item = Format> {
         let ids = (0..).map(|id| Format::Template(TemplateId(id)));
-        self.built_in().map(|(format, _)| *format).chain(ids.take(self.templates.len()))
-    }
-
-    /// The built-in formats, except one that a template replaces.
-    fn built_in(&self) -> impl Iterator<Item = &'static (Format, &'static str)> {
-        let is_replaced = |extension: &str| self.templates.iter().any(|(name, _)| name == extension);
-        BUILT_IN.iter().filter(move |(_, extension)| !is_replaced(extension))
+        BUILT_IN.iter().map(|(format, _)| *format).chain(ids.take(self.templates.len()))
     }
 
     /// The extensions, without dots, in the order of [`Self::iter`].
     pub fn extensions(&self) -> impl Iterator<Item = &str> {
-        let own = self.built_in().map(|(_, extension)| *extension);
+        let own = BUILT_IN.iter().map(|(_, extension)| *extension);
         own.chain(self.templates.iter().map(|(name, _)| name.as_str()))
     }
 
