@@ -191,7 +191,7 @@ fn json_of(report: &Report, writing: Writing, verdict: Option<&Verdict>) -> Valu
     let mut json = json!({
         "written": writing == Writing::Files,
         "partitions": report.partitions.iter().map(partition_json).collect::<Vec<_>>(),
-        "leftOut": report.left_out.iter().map(left_out).collect::<Vec<_>>(),
+        "left_out": report.left_out.iter().map(left_out).collect::<Vec<_>>(),
         "kept": kept_json(&report.kept()),
         "left": {"pieces": pieces, "bytes": bytes},
     });
@@ -209,21 +209,21 @@ fn partition_json(partition: &PartitionReport) -> Value {
         "source": partition.source.to_string_lossy(),
         "directory": partition.directory.to_string_lossy(),
         "kept": kept_json(&partition.kept),
-        "firstOffset": partition.kept.offsets.map(|(first, _)| first.0),
-        "lastOffset": partition.kept.offsets.map(|(_, last)| last.0),
-        "absentOffsets": partition.kept.absent,
-        "logStart": partition.log_start.0,
-        "logEnd": partition.log_end.0,
-        "highWatermark": partition.high_watermark.map(|mark| mark.0),
+        "first_offset": partition.kept.offsets.map(|(first, _)| first.0),
+        "last_offset": partition.kept.offsets.map(|(_, last)| last.0),
+        "absent_offsets": partition.kept.absent,
+        "start_offset": partition.log_start.0,
+        "end_offset": partition.log_end.0,
+        "high_watermark": partition.high_watermark.map(|mark| mark.0),
         "left": partition.left.iter().map(left_json).collect::<Vec<_>>(),
-        "moreLeft": {"pieces": partition.more_left.0, "bytes": partition.more_left.1},
-        "openTransactions": partition.open.iter().map(open).collect::<Vec<_>>(),
+        "more_left": {"pieces": partition.more_left.0, "bytes": partition.more_left.1},
+        "open_transactions": partition.open.iter().map(open).collect::<Vec<_>>(),
         "notes": partition.notes,
     })
 }
 
 fn open_json(first: crate::units::Offset, producer: crate::units::ProducerId) -> Value {
-    json!({"firstOffset": first.0, "producerId": producer.0})
+    json!({"first_offset": first.0, "producer_id": producer.0})
 }
 
 fn kept_json(kept: &CopiedCounts) -> Value {
@@ -236,8 +236,8 @@ fn left_json(left: &LostPart) -> Value {
         "file": left.file,
         "position": left.position,
         "bytes": left.bytes,
-        "firstOffset": left.offsets.map(|offsets| offsets.first.0),
-        "lastOffset": left.offsets.and_then(|offsets| offsets.last).map(|last| last.0),
+        "first_offset": left.offsets.map(|offsets| offsets.first.0),
+        "last_offset": left.offsets.and_then(|offsets| offsets.last).map(|last| last.0),
         "cause": left.cause,
     })
 }

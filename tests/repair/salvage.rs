@@ -389,8 +389,13 @@ fn salvage_reports_kept_and_skipped_data() {
     assert_eq!(report["kept"]["bytes"], 8617);
     assert_eq!(report["left"], serde_json::json!({"pieces": 0, "bytes": 0}));
     let partition = &report["partitions"][0];
-    let expected =
-        [("firstOffset", 0), ("lastOffset", 79), ("absentOffsets", 8), ("logStart", 0), ("logEnd", 80)];
+    let expected = [
+        ("first_offset", 0),
+        ("last_offset", 79),
+        ("absent_offsets", 8),
+        ("start_offset", 0),
+        ("end_offset", 80),
+    ];
     for (key, value) in expected {
         assert_eq!(partition[key], value, "{key}");
     }
