@@ -107,7 +107,7 @@ pub(crate) use altering::{ConfigChanges, GrantedTopic, WantedTopic};
 pub(crate) use buffers::{accept_buffers_up_to, reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
 pub(crate) use produce::Produced;
-pub(crate) use properties::is_client_file;
+pub(crate) use properties::{is_binary, is_client_file};
 pub(crate) use registry::{Api, ApicurioId, Registry};
 pub(crate) use rights::{Operation, Rights};
 pub(crate) use session::FetchSession;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::metadata::BrokerId;
 use super::security::Security;
 use crate::format::properties::PropertiesError;
+use crate::format::unicode::TextError;
 use crate::net::route::Route;
 use crate::net::socket::host_and_port;
 
@@ -70,9 +71,9 @@ pub enum SettingsError {
         "an address can't contain credentials: set sasl.username and sasl.password in a client.properties"
     )]
     Credentials,
-    /// The file begins with the byte-order mark of UTF-16.
-    #[error("the text is UTF-16; save it as UTF-8")]
-    Utf16,
+    /// The file is not the text that its syntax needs.
+    #[error(transparent)]
+    Text(#[from] TextError),
     /// The text isn't a properties file.
     #[error(transparent)]
     Syntax(#[from] PropertiesError),

@@ -422,8 +422,11 @@ fn a_file_is_read_as_editors_save_it() {
     }
     let utf_16: Vec<u8> =
         format!("\u{feff}{text}").encode_utf16().flat_map(|unit| [unit as u8, (unit >> 8) as u8]).collect();
-    assert_eq!(load(&utf_16), Err(format!("{}: the text is UTF-16; save it as UTF-8", file.display())));
-    assert_eq!(load(b"a: \xff"), Err(format!("{}: the text is not UTF-8; save it as UTF-8", file.display())));
+    assert_eq!(load(&utf_16), Ok(expected));
+    assert_eq!(
+        load(b"\na: \xff"),
+        Err(format!("{}: the text is not UTF-8 in line 2; save it as UTF-8", file.display()))
+    );
 }
 
 #[test]

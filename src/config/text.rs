@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::format::properties::{Properties, has_utf16_mark};
+use crate::format::properties::Properties;
+use crate::format::unicode;
 
 /// The largest accepted file. A file with a rule for each of 100,000 topics is smaller.
 const MAX_BYTES: u64 = 16 * 1024 * 1024;
@@ -13,10 +14,10 @@ const MAX_BYTES: u64 = 16 * 1024 * 1024;
 const BROKER_KEYS: [&str; 7] =
     ["broker.id", "listeners", "log.dir", "log.dirs", "node.id", "process.roles", "zookeeper.connect"];
 
-/// Reads a file and removes its byte-order mark, which Windows editors add.
+/// Reads a text file.
 ///
 /// # Errors
-/// If the file can't be read, is larger than 16 MiB, or isn't UTF-8.
+/// If the file can't be read, is larger than 16 MiB, or is malformed text.
 pub(crate) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
@@ -25,15 +26,7 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
             "the file is larger than 16 MiB, which is too large for a configuration file",
         ));
     }
-    if has_utf16_mark(&bytes) {
-        return Err(io::Error::other("the text is UTF-16; save it as UTF-8"));
-    }
-    let not_text = |_| io::Error::other("the text is not UTF-8; save it as UTF-8");
-    let mut text = String::from_utf8(bytes).map_err(not_text)?;
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
-    }
-    Ok(text)
+    unicode::decode(&bytes).map_err(io::Error::other)
 }
 
 /// Returns true for a broker's `server.properties`. Some users pass that file to `--config`, but it describes SOURCE.

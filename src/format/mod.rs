@@ -29,6 +29,7 @@
 //! | [`checkpoint`] | offset checkpoints and leader epoch checkpoints, which are text |
 //! | [`snapshot`] | producer snapshots |
 //! | [`properties`] | `meta.properties`, `server.properties` |
+//! | `unicode` | text files with a byte-order mark |
 //! | [`partition_metadata`] | `partition.metadata`, which holds the topic's id |
 //! | [`uuid`] | ids in Kafka's base64 form |
 //! | [`names`] | names of directories and files |
@@ -68,6 +69,7 @@ pub(crate) mod recut;
 pub mod schema;
 pub mod snapshot;
 pub(crate) mod unchecked;
+pub(crate) mod unicode;
 pub mod uuid;
 
 mod codec;

@@ -9,11 +9,6 @@ use std::str::FromStr;
 
 use crate::format::uuid::Uuid;
 
-/// Whether a text begins with the byte-order mark of UTF-16, as files from some Windows programs do.
-pub(crate) const fn has_utf16_mark(text: &[u8]) -> bool {
-    matches!(text, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
-}
-
 /// The keys and values of a file. If a key repeats, its last value counts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Properties {

@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
+use crate::format::unicode::UTF_8_MARK;
 use crate::input::LineFormat;
-use crate::input::input::BYTE_ORDER_MARK;
 
 /// The positions of the bytes between records. There are none after a JSON document.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl<'a> Ends<'a> {
                 // No valid string has a newline, so the record is refused here.
                 (Place::Start | Place::Text(_) | Place::Escape(_), b'\n') => return Some(at..at + 1),
                 (Place::Start | Place::Opened, b' ' | b'\t' | b'\r') => self.place,
-                (Place::Start, _) if BYTE_ORDER_MARK.contains(byte) => Place::Start,
+                (Place::Start, _) if UTF_8_MARK.as_bytes().contains(byte) => Place::Start,
                 (Place::Start, b'{' | b'[') if self.format == LineFormat::Json => Place::Document(1),
                 (Place::Start, b'{') => Place::Opened,
                 (Place::Opened, b'\n') => Place::Document(1),

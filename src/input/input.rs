@@ -10,16 +10,14 @@
 
 use std::fmt;
 
-use crate::format::properties::has_utf16_mark;
+use crate::format::unicode::{UTF_8_MARK, has_utf16_mark};
 use crate::input::LineFormat;
 use crate::input::error::LineError;
 use crate::units::Timestamp;
 
-pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
-
 /// Removes a byte-order mark and a carriage return from a line.
 pub(super) fn bare(line: &[u8]) -> &[u8] {
-    let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
+    let line = line.strip_prefix(UTF_8_MARK.as_bytes()).unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
@@ -37,24 +35,11 @@ pub(super) fn is_blank(format: LineFormat, line: &[u8]) -> bool {
 /// Checks the encoding of the first line of a file.
 ///
 /// # Errors
-/// [`LineError::Utf16`] if the line is UTF-16 and should have more than a value.
+/// [`LineError::Utf16`] if the line has the mark of UTF-16 and should have more than a value.
 pub(super) fn check_first(format: LineFormat, line: &[u8]) -> Result<(), LineError> {
-    if (format.has_keys() || format == LineFormat::Json) && is_utf16(line) {
-        Err(LineError::Utf16)
-    } else {
-        Ok(())
-    }
-}
-
-/// Whether a line is UTF-16. Either it has the byte-order mark of UTF-16 and a NUL (tabs, braces and newlines
-/// have one), or each pair of bytes has exactly one NUL, always in the same place. The last pair may be
-/// incomplete, because lines are split in the middle of the newline's pair.
-fn is_utf16(line: &[u8]) -> bool {
-    let pairs = || line.as_chunks::<2>().0.iter();
-    let all_ascii = |nul: usize, other: usize| {
-        pairs().len() > 0 && pairs().all(|pair| pair.get(nul) == Some(&0) && pair.get(other) != Some(&0))
-    };
-    has_utf16_mark(line) && line.contains(&0) || all_ascii(0, 1) || all_ascii(1, 0)
+    // A binary key may begin like the mark. But in UTF-16, each tab, brace and comma has a NUL.
+    let is_utf16 = has_utf16_mark(line) && line.contains(&0);
+    if (format.has_keys() || format == LineFormat::Json) && is_utf16 { Err(LineError::Utf16) } else { Ok(()) }
 }
 
 /// A probable mistake in lines that are still appended.
@@ -144,14 +129,8 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_is_recognised_in_the_first_line() {
-        for text in [
-            "k\tv",
-            "\u{feff}k\tv",
-            "\u{feff}schlüssel\tüber",
-            "\u{feff}{\"value\":\"日本\"}",
-            "{\"value\":1}",
-        ] {
+    fn utf_16_is_recognised_by_its_mark() {
+        for text in ["\u{feff}k\tv", "\u{feff}schlüssel\tüber", "\u{feff}{\"value\":\"日本\"}"] {
             let little = utf16(&format!("{text}\n"), u16::to_le_bytes);
             let big = utf16(&format!("{text}\n"), u16::to_be_bytes);
             for bytes in [little, big] {
@@ -160,7 +139,8 @@ mod tests {
                 assert_eq!(check_first(LineFormat::Text, line), Ok(()), "plain lines keep each byte");
             }
         }
-        let others: [&[u8]; 6] = [
+        let others: [&[u8]; 7] = [
+            b"k\0\t\0v\0",
             b"",
             b"k\tv",
             "schl\u{fc}ssel\t日本".as_bytes(),

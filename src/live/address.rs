@@ -4,8 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::client::{BrokerId, ClientOptions, Registry, Settings, SettingsError, is_client_file};
-use crate::format::properties::has_utf16_mark;
+use crate::client::{BrokerId, ClientOptions, Registry, Settings, SettingsError, is_binary, is_client_file};
 use crate::log::LogError;
 use crate::log::source::spec::{CLUSTER_SCHEME, MAX_PROPERTIES_BYTES, not_a_source};
 use crate::storage::files;
@@ -97,7 +96,7 @@ fn read_given(path: &Path) -> io::Result<Vec<u8>> {
         return Err(io::Error::other("this is not a regular file"));
     }
     let text = files::read_small(path, MAX_PROPERTIES_BYTES)?;
-    if text.contains(&0) && !has_utf16_mark(&text) {
+    if is_binary(&text) {
         return Err(io::Error::other("this is a binary file, not a client configuration"));
     }
     Ok(text)
@@ -167,7 +166,10 @@ mod tests {
         assert_eq!(of_file("segment.conf", b"\0\0\nbootstrap.servers=a:1"), Ok(None));
         let utf16: Vec<u8> =
             "\u{feff}bootstrap.servers=a:1".encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for (bytes, cause) in [(&utf16[..], "UTF-16"), (b"security.protocol=PLAINTEXT", "bootstrap.servers")]
+        assert_eq!(of_file("client.properties", &utf16), Ok(Some(vec!["a:1".to_owned()])));
+        let cut = &utf16[..utf16.len() - 1];
+        for (bytes, cause) in
+            [(cut, "not valid UTF-16"), (b"security.protocol=PLAINTEXT", "bootstrap.servers")]
         {
             let error = of_file("client.properties", bytes).unwrap_err();
             assert!(error.contains("client.properties: ") && error.contains(cause), "{error}");

@@ -5,6 +5,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use crate::format::unicode;
+
 /// The largest file that is read. The certificates that a system trusts take 250 KiB.
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
@@ -45,14 +47,20 @@ impl SecretFile {
         Self { path: here.filter(|here| !beside.exists() && here.exists()).unwrap_or(beside), setting }
     }
 
-    /// Returns the content, or a message that names the file.
+    /// Returns the content, or a message that names the file. Text with a byte-order mark is converted to UTF-8; no
+    /// binary key store begins with such a mark.
     pub(crate) fn read(&self) -> Result<Vec<u8>, String> {
         let mut bytes = Vec::new();
         match File::open(&self.path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)) {
             Ok(len) if len as u64 > MAX_FILE_BYTES => Err(format!("{self}: it is larger than 16 MiB")),
-            Ok(_) => Ok(bytes),
+            Ok(_) => unicode::to_utf8(&bytes).map(Vec::from).map_err(|error| format!("{self}: {error}")),
             Err(error) => Err(format!("{self}: {error}")),
         }
+    }
+
+    /// Like [`Self::read`], for a file that must be text.
+    pub(crate) fn read_text(&self) -> Result<String, String> {
+        unicode::decode(&self.read()?).map_err(|error| format!("{self}: {error}"))
     }
 
     fn is_surely_a_path(&self) -> bool {

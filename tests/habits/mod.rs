@@ -2,6 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `encodings` | text files with a byte-order mark |
 //! | `first_tries` | the lines of `first-tries.txt`, on a real broker |
 //! | `hints` | the first mistakes of a new user |
 //! | `reading` | patterns, `head`, `--count`, tables and times |
@@ -12,6 +13,7 @@
 //! | `brokers` | deleted records, kcat's own exports, and a log shipper |
 
 mod brokers;
+mod encodings;
 mod first_tries;
 mod hints;
 mod reading;

@@ -163,7 +163,7 @@ fn a_wrong_folder_or_rule_is_refused_with_file_and_place() {
     data.write("s/order.avsc", ORDER);
     data.write("s/comma.avsc", "{\n\"type\": \"int\",\n}");
     data.write("s/undefined.avsc", record("R", "a", "Nowhere"));
-    data.write("s/wide.avsc", b"\xff\xfe\"\0");
+    data.write("s/wide.avsc", b"\xff\xfe\"\0\"");
     data.write("s/syntax.proto", "syntax = \"proto3\";\nmessage M { int32 a }");
     data.write("s/import.proto", "syntax = \"proto3\"; import \"lost.proto\"; message I { Lost a = 1; }");
     data.write("s/circle.proto", "syntax = \"proto3\"; import \"circle.proto\";");
@@ -178,7 +178,10 @@ fn a_wrong_folder_or_rule_is_refused_with_file_and_place() {
         ("schemas=s,key_schema=Order", "no type with this full name; did you mean shop.Order?"),
         ("schemas=s,value_schema=comma.avsc", "s/comma.avsc: trailing comma at line 3 column 1"),
         ("schemas=s,value_schema=undefined.avsc", "s/undefined.avsc: the type Nowhere is not defined"),
-        ("schemas=s,value_schema=wide.avsc", "s/wide.avsc: the text is UTF-16"),
+        (
+            "schemas=s,value_schema=wide.avsc",
+            "s/wide.avsc: the text has the byte-order mark of UTF-16LE, but",
+        ),
         ("schemas=s,value_schema=syntax.proto", "s/syntax.proto, line 2: expected '='"),
         ("schemas=s,value_schema=import.proto", "these imports were not found: lost.proto"),
         ("schemas=s,value_schema=circle.proto", "the imports form a cycle"),

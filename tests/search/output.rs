@@ -153,7 +153,7 @@ fn mistakes_are_refused_with_their_cause() {
         ("--format log x data orders", "one partition"),
         ("--from soon x data", "--from soon: expected an offset"),
         ("-f /dev/null data", "the file has no pattern"),
-        ("-f <(echo x | iconv -t UTF-16) data", "UTF-16"),
+        (r"-f <(printf 'x\n\xe9') data", "not UTF-8 in line 2"),
         ("-C 10001 x data", "10000"),
     ] {
         let (output, said) = run(data.path(), 2, &format!("topicfs grep {arguments}"));

@@ -41,9 +41,9 @@ impl Token {
             Self::Iam(credentials) => iam::token(credentials, broker, deadline)?,
             Self::Fixed(token) => token.clone(),
             Self::File(file) => {
-                let bytes =
-                    file.read().map_err(|reason| ClientError::new(ErrorKind::Authentication, reason))?;
-                Secret::new(String::from_utf8_lossy(&bytes).trim())
+                let text =
+                    file.read_text().map_err(|reason| ClientError::new(ErrorKind::Authentication, reason))?;
+                Secret::new(text.trim())
             }
             Self::Unsecured { principal, scope, lifetime_s } => {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();

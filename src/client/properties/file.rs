@@ -6,7 +6,8 @@ use std::path::Path;
 use super::{spring, spring_profiles};
 use crate::client::options::ClientOptions;
 use crate::client::settings::SettingsError;
-use crate::format::properties::{Properties, has_utf16_mark};
+use crate::format::properties::Properties;
+use crate::format::unicode;
 
 /// Values by the names of Java's client or of librdkafka.
 pub(super) type Values = BTreeMap<String, String>;
@@ -42,32 +43,39 @@ enum Syntax {
 
 /// Tells a client's settings from a broker's configuration and from a segment.
 pub(crate) fn is_client_file(bytes: &[u8]) -> bool {
-    // Every segment has zero bytes, and its records may contain any text.
-    (!bytes.contains(&0) || has_utf16_mark(bytes)) && syntax(bytes).is_some()
+    // Malformed text is still recognised, so that `parse` can name its fault.
+    !is_binary(bytes) && syntax(&unicode::to_utf8(bytes).unwrap_or(bytes.into())).is_some()
+}
+
+/// Whether a file has zero bytes, as every segment does. Those of UTF-16 don't count.
+pub(crate) fn is_binary(bytes: &[u8]) -> bool {
+    unicode::to_utf8(bytes).is_ok_and(|text| text.contains(&0))
 }
 
 pub(super) fn parse(bytes: &[u8], path: &Path, options: &ClientOptions) -> Result<Values, SettingsError> {
-    if has_utf16_mark(bytes) {
-        return Err(SettingsError::Utf16);
-    }
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    let text = String::from_utf8_lossy(bytes);
-    // librdkafka's files have no escapes: a backslash in a password is a backslash.
-    let plain = text.split(['\n', '\r']).filter_map(|line| line.trim().split_once('='));
-    let plain = plain.filter(|(key, _)| !key.starts_with('#')).map(|(key, value)| (key.trim(), value.trim()));
+    // Java and Spring read properties as Latin-1, so only the other syntaxes must be UTF-8.
+    let bytes = &*unicode::to_utf8(bytes)?;
+    let is_of_librdkafka =
+        plain_pairs(&String::from_utf8_lossy(bytes)).any(|(key, _)| OF_LIBRDKAFKA.contains(&key));
     match syntax(bytes).unwrap_or(Syntax::Kafka) {
         // YAML may have whole keys such as `spring.profiles.active: prod`, which look like properties.
         Syntax::SpringProperties
             if path.extension().is_some_and(|extension| extension == "yml" || extension == "yaml") =>
         {
-            spring_profiles::settings(spring::of_yaml(&text)?, path, options)
+            spring_profiles::settings(spring::of_yaml(bytes)?, path, options)
         }
-        Syntax::SpringYaml => spring_profiles::settings(spring::of_yaml(&text)?, path, options),
-        Syntax::SpringProperties => spring_profiles::settings(spring::of_properties(&text)?, path, options),
-        Syntax::Environment => Ok(plain.filter_map(variable).collect()),
-        Syntax::Kafka if plain.clone().any(|(key, _)| OF_LIBRDKAFKA.contains(&key)) => Ok(owned(plain)),
+        Syntax::SpringYaml => spring_profiles::settings(spring::of_yaml(bytes)?, path, options),
+        Syntax::SpringProperties => spring_profiles::settings(spring::of_properties(bytes)?, path, options),
+        Syntax::Environment => Ok(plain_pairs(&unicode::decode(bytes)?).filter_map(variable).collect()),
+        Syntax::Kafka if is_of_librdkafka => Ok(owned(plain_pairs(&unicode::decode(bytes)?))),
         Syntax::Kafka => Ok(owned(Properties::parse(bytes)?.iter())),
     }
+}
+
+/// Splits lines that have no escapes, as librdkafka's: a backslash in a password is a backslash.
+fn plain_pairs(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = text.split(['\n', '\r']).filter_map(|line| line.trim().split_once('='));
+    pairs.filter(|(key, _)| !key.starts_with('#')).map(|(key, value)| (key.trim(), value.trim()))
 }
 
 pub(super) fn owned<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Values {
@@ -76,7 +84,7 @@ pub(super) fn owned<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Valu
 
 /// Returns `None` if the file has no key of a client.
 fn syntax(bytes: &[u8]) -> Option<Syntax> {
-    // Only the keys matter here. Dropping byte-order marks, zeros and backslashes lets any such file be parsed.
+    // Only the keys matter here. Dropping backslashes and all that is not ASCII text lets any file be parsed.
     let is_plain = |byte: &u8| byte.is_ascii() && !matches!(byte, 0 | b'\\');
     let text: String = bytes.iter().copied().filter(is_plain).map(char::from).collect();
     let properties = Properties::parse(text.as_bytes()).unwrap_or_default();

@@ -28,7 +28,7 @@ pub(super) fn of_entry(text: &str) -> Result<Values, &'static str> {
 
 /// Returns the options of the first module in the section of clients.
 pub(super) fn of_file(text: &str) -> Result<Values, &'static str> {
-    let tokens = tokens(text.trim_start_matches('\u{feff}'))?;
+    let tokens = tokens(text)?;
     let header = [Token::Text(SECTION.to_owned()), Token::Mark('{')];
     let start = tokens.windows(header.len()).position(|pair| pair == header);
     options(&tokens[start.ok_or("it has no section KafkaClient { ... }")? + header.len()..])

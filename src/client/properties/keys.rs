@@ -131,9 +131,8 @@ impl<'a> Keys<'a> {
                 SecretFile::new("KAFKA_OPTS", path.trim_matches(['=', '"', '\'']), &self.given.directory)
             }
         };
-        let text = file.read().map_err(|reason| value(FILE, reason))?;
-        jaas::of_file(&String::from_utf8_lossy(&text))
-            .map_err(|reason| value(FILE, format!("{file}: {reason}")))
+        let text = file.read_text().map_err(|reason| value(FILE, reason))?;
+        jaas::of_file(&text).map_err(|reason| value(FILE, format!("{file}: {reason}")))
     }
 
     /// Whether `KAFKA_OPTS` must be ignored, since it may be meant for another cluster.

@@ -32,7 +32,7 @@ use std::time::Duration;
 use super::options::ClientOptions;
 use super::security::Security;
 use super::settings::{Settings, SettingsError};
-pub(crate) use file::is_client_file;
+pub(crate) use file::{is_binary, is_client_file};
 use keys::{Keys, value};
 
 impl Settings {

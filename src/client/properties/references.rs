@@ -94,18 +94,14 @@ fn provide(name: &str, class: &str, reference: &str, directory: &Path) -> Result
                     .filter(u8::is_ascii)
                     .map_or(format!("\\u{unit:04x}"), |byte| char::from(byte).into())
             };
-            let text: String = String::from_utf8_lossy(&file.read()?)
-                .trim_start_matches('\u{feff}')
-                .encode_utf16()
-                .map(escape)
-                .collect();
+            let text: String = file.read_text()?.encode_utf16().map(escape).collect();
             let properties =
                 Properties::parse(text.as_bytes()).map_err(|error| format!("{file}: {error}"))?;
             properties.get(key).map(str::to_owned).ok_or_else(|| format!("{file} has no key {key}"))
         }
         (Some("directory"), Some((path, name))) => {
-            let bytes = file(&format!("{path}/{name}")).read()?;
-            Ok(String::from_utf8_lossy(&bytes).trim_end_matches(['\r', '\n']).to_owned())
+            let text = file(&format!("{path}/{name}")).read_text()?;
+            Ok(text.trim_end_matches(['\r', '\n']).to_owned())
         }
         (Some(_), None) => Err(format!("expected ${{{name}:PATH:KEY}}")),
         _ => Err(format!(

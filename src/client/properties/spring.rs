@@ -7,6 +7,7 @@ use super::file::{Values, owned};
 use super::references::substitute;
 use crate::client::settings::SettingsError;
 use crate::format::properties::Properties;
+use crate::format::unicode;
 
 /// The names below `spring.kafka.`, without dashes and in lower case, and the names that Java's client has for them.
 const NAMES: [(&str, &str); 13] = [
@@ -34,14 +35,16 @@ const MAX_BRACKETS: usize = 5000;
 const MAX_PLACEHOLDERS: usize = 200;
 
 /// Returns the documents of a file, with Spring's own keys.
-pub(super) fn of_properties(text: &str) -> Result<Vec<Values>, SettingsError> {
-    let lines: Vec<_> = text.lines().flat_map(|line| line.split('\r')).collect();
-    let documents = lines.split(|line| ["#---", "!---"].contains(&line.trim_end()));
-    documents.map(|lines| Ok(owned(Properties::parse(lines.join("\n").as_bytes())?.iter()))).collect()
+pub(super) fn of_properties(bytes: &[u8]) -> Result<Vec<Values>, SettingsError> {
+    let lines = bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    let lines: Vec<_> = lines.flat_map(|line| line.split(|byte| *byte == b'\r')).collect();
+    let documents = lines.split(|line| matches!(line.trim_ascii_end(), b"#---" | b"!---"));
+    documents.map(|lines| Ok(owned(Properties::parse(&lines.join(&b'\n'))?.iter()))).collect()
 }
 
 /// Like [`of_properties`].
-pub(super) fn of_yaml(text: &str) -> Result<Vec<Values>, SettingsError> {
+pub(super) fn of_yaml(bytes: &[u8]) -> Result<Vec<Values>, SettingsError> {
+    let text = unicode::decode(bytes)?;
     if text.matches(['[', '{']).count() > MAX_BRACKETS {
         return Err(SettingsError::Key {
             key: "YAML".to_owned(),
@@ -58,7 +61,7 @@ pub(super) fn of_yaml(text: &str) -> Result<Vec<Values>, SettingsError> {
         flatten(&Value::deserialize(document).map_err(invalid)?, "", &mut all);
         Ok(all)
     };
-    serde_yaml::Deserializer::from_str(text).map(flat).collect()
+    serde_yaml::Deserializer::from_str(&text).map(flat).collect()
 }
 
 /// Joins nested keys with dots, and the items of lists with commas.

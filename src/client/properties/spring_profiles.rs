@@ -12,7 +12,6 @@ use super::file::Values;
 use super::spring::{self, expand};
 use crate::client::options::ClientOptions;
 use crate::client::settings::{Settings, SettingsError};
-use crate::format::properties::has_utf16_mark;
 use crate::net::secret::SecretFile;
 
 pub(super) const ACTIVE: &str = "spring.profiles.active";
@@ -179,12 +178,8 @@ fn documents_of(profile: &str, path: &Path) -> Result<Vec<Values>, SettingsError
         let bytes = SecretFile::new(ACTIVE, &name, path.parent().unwrap_or(path))
             .read()
             .map_err(|reason| fault(&name, reason))?;
-        let text = String::from_utf8_lossy(&bytes);
-        let parsed = match text.trim_start_matches('\u{feff}') {
-            _ if has_utf16_mark(&bytes) => Err(SettingsError::Utf16),
-            text if extension == "properties" => spring::of_properties(text),
-            text => spring::of_yaml(text),
-        };
+        let parsed =
+            if extension == "properties" { spring::of_properties(&bytes) } else { spring::of_yaml(&bytes) };
         documents.extend(parsed.map_err(|error| fault(&name, error.to_string()))?.into_iter().map(relaxed));
     }
     Ok(documents)

@@ -23,7 +23,7 @@ use crate::decode::places::version::{MAX_TEXT_BYTES, check_size};
 use crate::decode::protobuf;
 use crate::decode::schema::{Definition, Language};
 use crate::decode::shapes::{ROOT, Shapes, last_word};
-use crate::format::properties::has_utf16_mark;
+use crate::format::unicode;
 use crate::storage::files::read_small;
 
 /// The most files and folders that are listed. It ends the listing of a home directory that was named by mistake.
@@ -328,11 +328,9 @@ impl Folder {
                 protobuf::files_of_set(&bytes).map_err(|cause| self.unusable(file, &cause))?,
             ));
         };
-        if has_utf16_mark(&bytes) {
-            return Err(self.unusable(file, "the text is UTF-16; save it as UTF-8"));
-        }
+        let bytes = unicode::to_utf8(&bytes).map_err(|error| self.unusable(file, &error.to_string()))?;
         // Names are ASCII, so another encoding can only spoil comments.
-        let text = String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned();
+        let text = String::from_utf8_lossy(&bytes).into_owned();
         let is_avro = language == Language::Json && Language::Avro.shapes(&text).names().next().is_some();
         Ok((if is_avro { Language::Avro } else { language }, vec![(file.to_owned(), text)]))
     }

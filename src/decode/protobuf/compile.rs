@@ -17,6 +17,7 @@ use prost_reflect::prost_types::{
 
 use crate::decode::protobuf::built_in;
 use crate::decode::protobuf::text::{KEPT_OPTIONS, has_edition, without_options};
+use crate::format::unicode::UTF_8_MARK;
 
 /// The name of the file that has no name in a registry.
 pub(super) const MAIN: &str = "schema";
@@ -49,7 +50,7 @@ fn parse_text(name: &str, text: &str) -> Result<FileDescriptorProto, String> {
     if has_edition(text) {
         return Err(format!("{name}: {NO_EDITIONS}"));
     }
-    let text = without_options(text.trim_start_matches('\u{feff}'));
+    let text = without_options(text.trim_start_matches(UTF_8_MARK));
     protox_parse::parse(name, &text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         format!("{name}, line {}: {error}", before.matches('\n').count() + 1)

@@ -12,6 +12,7 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::backup::topics::LastBatch;
+use crate::format::unicode;
 use crate::units::Offset;
 
 pub(super) const VERSION: u32 = 1;
@@ -77,14 +78,14 @@ impl LockedFile {
             Ok(bytes) if bytes.is_empty() => return Ok(None),
             read => read?,
         };
-        let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+        let json = unicode::decode(&bytes)?;
         let Version { topicfs_bookmark } =
-            serde_json::from_slice(json).context("this is not a bookmark file in UTF-8, or it is corrupt")?;
+            serde_json::from_str(&json).context("this is not a bookmark file, or it is corrupt")?;
         ensure!(
             topicfs_bookmark == VERSION,
             "its format {topicfs_bookmark} needs a later release of topicfs"
         );
-        serde_json::from_slice(json).context("the file is corrupt")
+        serde_json::from_str(&json).context("the file is corrupt")
     }
 
     /// After a crash, the file has the old or the new content.

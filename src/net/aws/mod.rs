@@ -84,17 +84,18 @@ impl Credentials {
     ///
     /// # Errors
     /// If a file of the profile is malformed. Ignoring it could send requests to another server.
-    pub(super) fn region_and_profiles(&self) -> Result<(Option<String>, Profiles), &'static str> {
+    pub(super) fn region_and_profiles(&self) -> Result<(Option<String>, Profiles), String> {
+        let profiles = Profiles::load(self.profile.as_deref())?;
         let config = self.profile.iter().fold(SharedConfig::new(), SharedConfig::with_profile);
         let profile = block_on(config.load(&offline()));
         let profile = profile.map_err(|_| "AWS's file `config` or `credentials` is malformed")?;
-        Ok((profile.region().map(str::to_owned), Profiles::load(self.profile.as_deref())))
+        Ok((profile.region().map(str::to_owned), profiles))
     }
 
     /// Asks the first source that is set up. If it fails, no later one is asked: its credentials would be somebody else's.
     fn find(&self, services: &Services) -> Result<Credential, Failure<String>> {
         let is_set = |name| variable(name).is_some();
-        let profiles = Profiles::load(self.profile.as_deref());
+        let profiles = Profiles::load(self.profile.as_deref()).map_err(Failure::lasting)?;
         let has_web_identity = is_set("AWS_WEB_IDENTITY_TOKEN_FILE") && is_set("AWS_ROLE_ARN");
         if self.profile.is_none() && is_set("AWS_ACCESS_KEY_ID") && is_set("AWS_SECRET_ACCESS_KEY") {
             profiles.warn_if_missing();

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
+use crate::format::unicode;
+
 /// No sound chain of roles is longer. The limit ends circles.
 const MAX_ROLES: usize = 16;
 
@@ -39,12 +41,15 @@ pub(super) fn paths() -> [Option<PathBuf>; 2] {
 }
 
 impl Profiles {
-    /// `chosen` overrides `AWS_PROFILE`.
-    pub(super) fn load(chosen: Option<&str>) -> Self {
-        let [config, credentials] =
-            paths().map(|path| std::fs::read_to_string(path?).ok()).map(Option::unwrap_or_default);
+    /// `chosen` overrides `AWS_PROFILE`. Fails for malformed text. A file that can't be read counts as empty.
+    pub(super) fn load(chosen: Option<&str>) -> Result<Self, String> {
+        let read = |path: PathBuf| {
+            let bytes = std::fs::read(&path).unwrap_or_default();
+            unicode::decode(&bytes).map_err(|error| format!("{}: {error}", path.display()))
+        };
+        let [config, credentials] = paths().map(|path| path.map_or(Ok(String::new()), read));
         let of_environment = variable("AWS_PROFILE");
-        Self::parse(chosen.or(of_environment.as_deref()).unwrap_or("default"), &config, &credentials)
+        Ok(Self::parse(chosen.or(of_environment.as_deref()).unwrap_or("default"), &config?, &credentials?))
     }
 
     fn parse(chosen: &str, config: &str, credentials: &str) -> Self {
@@ -130,7 +135,7 @@ impl Profiles {
 /// Returns each line that is no comment, trimmed, and whether it continues a key.
 fn lines_of(text: &str) -> impl Iterator<Item = (&str, bool)> {
     let mut key_indent = None;
-    text.trim_start_matches('\u{feff}').lines().filter_map(move |whole| {
+    text.lines().filter_map(move |whole| {
         let line = Some(whole.trim()).filter(|line| !line.is_empty() && !line.starts_with(['#', ';']))?;
         let indent = whole.len() - whole.trim_start().len();
         let is_header = name_of_section(line).is_some();
@@ -187,7 +192,7 @@ mod tests {
 
     #[test]
     fn the_most_specific_endpoint_counts() {
-        let config = "\u{feff}[default]\r\nendpoint_url = general\r\n\
+        let config = "[default]\r\nendpoint_url = general\r\n\
                       [profile \"two words\"] # note\n  services = own\n  endpoint_url = general\n\
                       [profile other]\nservices = sts\nendpoint_url = general\n\
                       [profile off]\nservices = own\nignore_configured_endpoint_urls = True\n\

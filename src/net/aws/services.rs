@@ -13,6 +13,7 @@ use ring::{digest, hmac};
 use ureq::http::{Request, Response};
 
 use super::profiles::{self, variable};
+use crate::format::unicode;
 use crate::net::http::{self, Endpoint};
 use crate::net::retry::{Contact, Failure};
 use crate::net::route::Route;
@@ -75,11 +76,10 @@ impl FileRead for Services {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>> {
         let bytes = std::fs::read(path)
             .map_err(|error| Error::unexpected("a file can't be read").with_source(error))?;
+        let text = unicode::decode(&bytes)
+            .map_err(|error| self.fail(Failure::lasting(format!("{path}: {error}"))))?;
         let has_profiles = profiles::paths().contains(&Some(path.into()));
-        Ok(match str::from_utf8(&bytes) {
-            Ok(text) if has_profiles => profiles::in_strict_syntax(text).into_bytes(),
-            _ => bytes,
-        })
+        Ok(if has_profiles { profiles::in_strict_syntax(&text) } else { text }.into_bytes())
     }
 }
 

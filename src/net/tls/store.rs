@@ -6,6 +6,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::der::SEQUENCE;
 use super::{jks, pem, pkcs12};
+use crate::format::unicode;
 use crate::net::secret::{Secret, SecretFile};
 
 const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
@@ -73,6 +74,8 @@ impl Store {
 
 fn certificates_in(directory: &Path) -> Vec<u8> {
     let files = std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
-    let texts = files.filter(|path| path.is_file()).filter_map(|path| std::fs::read_to_string(path).ok());
+    let texts = files
+        .filter(|path| path.is_file())
+        .filter_map(|path| unicode::decode(&std::fs::read(path).ok()?).ok());
     texts.filter(|text| text.contains("BEGIN CERTIFICATE")).collect::<Vec<_>>().join("\n").into_bytes()
 }

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 
 use super::column::{Column, Presence};
 use crate::decode::{ColumnType, Fit, Misfit, Part};
+use crate::format::unicode::UTF_8_MARK;
 
 /// The state of filling one value. Its errors are kept here, since those of `serde` can't collect a path.
 pub(super) struct Filling {
@@ -43,7 +44,7 @@ impl Filling {
 
     /// Appends one value. Returns a doubt about it. After an error, the column is of no more use.
     pub(super) fn push(mut self, column: &mut Column, json: &str) -> Result<Option<(Doubt, Misfit)>, Misfit> {
-        let mut reader = serde_json::Deserializer::from_str(json.trim_start_matches('\u{feff}'));
+        let mut reader = serde_json::Deserializer::from_str(json.trim_start_matches(UTF_8_MARK));
         match (Target { column, filling: &mut self }).deserialize(&mut reader).and_then(|()| reader.end()) {
             Ok(()) => Ok(self.doubt),
             Err(error) => Err(self.misfit.unwrap_or_else(|| Misfit::new(error))),

@@ -10,6 +10,7 @@ use super::program::Program;
 use crate::decode::headers::number_in;
 use crate::decode::{Decoded, FieldDecoder, FieldPath, FieldUse, Part, Purpose, may_have_convention};
 use crate::format::record::{Header, Record};
+use crate::format::unicode::UTF_8_MARK;
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::renderer::Renderer;
 
@@ -191,7 +192,7 @@ impl<'a> Input<'a> {
 
 /// As in jq, a byte order mark is skipped, and bytes that are not UTF-8 are replaced.
 fn parsed(json: &[u8], needed: &Needed) -> Option<Result<Val, String>> {
-    parsing::needed_of(lossy(json).trim_start_matches('\u{feff}'), needed)
+    parsing::needed_of(lossy(json).trim_start_matches(UTF_8_MARK), needed)
 }
 
 /// `from_utf8` is several times as fast as `from_utf8_lossy`.
