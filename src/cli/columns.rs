@@ -29,6 +29,8 @@ pub(super) fn cell(value: Option<impl Display>) -> String {
 }
 
 /// Returns the two largest units of a duration, as in `3d4h` and `12m5s`. The second is left out if it is zero.
+///
+/// jiff's spans end at 20,000 years, but people set `retention.ms` to the largest `long`.
 pub(super) fn duration(seconds: i64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
     let (first, rest, unit) = match seconds {

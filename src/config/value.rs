@@ -193,12 +193,19 @@ mod tests {
 
     #[test]
     fn durations_need_units() {
-        for (text, ms) in
-            [("10s", 10_000), ("250ms", 250), ("2m", 120_000), ("2min", 120_000), ("1h", 3_600_000)]
-        {
+        for (text, ms) in [
+            ("10s", 10_000),
+            ("250ms", 250),
+            ("2m", 120_000),
+            ("2min", 120_000),
+            ("1h", 3_600_000),
+            ("1H 30 m", 5_400_000),
+            ("2w1d", 15 * 86_400_000),
+            ("0s", 0),
+        ] {
             assert_eq!(parse_duration(text), Some(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "10", "s", "-1s", "1.5s", "10sec"] {
+        for text in ["", "10", "s", "-1s", "1.5s", "10sec", "1s1m", "6mo", "1h ago", "10:05:00", "PT1S"] {
             assert_eq!(parse_duration(text), None, "{text}");
         }
     }
