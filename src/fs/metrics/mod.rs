@@ -22,6 +22,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use procfs::process::Status;
+
 use crate::client::Cluster;
 use crate::fs::appending::cleaner::RemovalCounts;
 use crate::fs::mounted::Fs;
@@ -30,7 +32,6 @@ use crate::net::s3::BucketTraffic;
 use crate::storage::files::page_cache::PageCache;
 use crate::storage::files::{self, disk};
 use exposition::{Exposition, Family};
-use process::Status;
 use requests::Requests;
 use topics::TopicCounts;
 
@@ -150,16 +151,21 @@ fn add_state(fs: &Fs, text: &mut Exposition) {
 }
 
 fn add_process(text: &mut Exposition) {
-    let status = Status::now();
+    let status = process::status();
+    let bytes = |kib: fn(&Status) -> Option<u64>| Some(kib(status.as_ref()?)?.saturating_mul(1024));
     for (name, help, value) in [
-        ("topicfs_resident_memory_bytes", "Resident memory of the mount.", status.resident_bytes),
+        ("topicfs_resident_memory_bytes", "Resident memory of the mount.", bytes(|status| status.vmrss)),
         (
             "topicfs_peak_resident_memory_bytes",
             "Peak resident memory of the mount.",
-            status.peak_resident_bytes,
+            bytes(|status| status.vmhwm),
         ),
-        ("topicfs_anonymous_memory_bytes", "Resident memory without mapped files.", status.anonymous_bytes),
-        ("topicfs_threads", "Threads of the mount.", status.threads),
+        (
+            "topicfs_anonymous_memory_bytes",
+            "Resident memory without mapped files.",
+            bytes(|status| status.rssanon),
+        ),
+        ("topicfs_threads", "Threads of the mount.", status.as_ref().map(|status| status.threads)),
         ("topicfs_open_fds", "Descriptors that the mount has open.", process::open_descriptors()),
     ] {
         text.gauge(name, help).maybe(value);

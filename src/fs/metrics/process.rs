@@ -1,36 +1,17 @@
 //! Measures memory, threads, file descriptors and processor time of this process.
 
+use procfs::FromRead;
+use procfs::process::Status;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Memory use and the number of threads. A field is `None` if `/proc` doesn't have it.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Status {
-    pub(super) resident_bytes: Option<u64>,
-    pub(super) peak_resident_bytes: Option<u64>,
-    pub(super) anonymous_bytes: Option<u64>,
-    pub(super) threads: Option<u64>,
+/// Returns the current use of memory, in KiB, and the number of threads. `None` without `/proc`.
+pub(super) fn status() -> Option<Status> {
+    parse(&std::fs::read("/proc/self/status").ok()?)
 }
 
-impl Status {
-    /// Reads the current values.
-    pub(super) fn now() -> Self {
-        std::fs::read_to_string("/proc/self/status").map(|text| Self::parse(&text)).unwrap_or_default()
-    }
-
-    /// Parses `/proc/self/status`, see proc(5).
-    fn parse(text: &str) -> Self {
-        let number = |name: &str| -> Option<u64> {
-            let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-            line.trim().trim_end_matches(" kB").parse().ok()
-        };
-        let bytes = |name| number(name).map(|kib| kib.saturating_mul(1024));
-        Self {
-            resident_bytes: bytes("VmRSS"),
-            peak_resident_bytes: bytes("VmHWM"),
-            anonymous_bytes: bytes("RssAnon"),
-            threads: number("Threads"),
-        }
-    }
+/// `procfs` reads only UTF-8, but the kernel cuts the name of a process after 15 bytes, even within a letter.
+fn parse(bytes: &[u8]) -> Option<Status> {
+    Status::from_read(String::from_utf8_lossy(bytes).as_bytes()).ok()
 }
 
 /// Counts the open file descriptors, without the one that counting needs.
@@ -50,18 +31,19 @@ mod tests {
 
     #[test]
     fn memory_threads_and_time_are_measured() {
-        let now = Status::now();
-        assert!(now.anonymous_bytes < now.resident_bytes && now.resident_bytes <= now.peak_resident_bytes);
-        assert!(now.anonymous_bytes > Some(100_000) && now.threads > Some(0));
+        let now = status().unwrap();
+        assert!(now.rssanon < now.vmrss && now.vmrss <= now.vmhwm);
+        assert!(now.rssanon > Some(100) && now.threads > 0);
         assert!(open_descriptors() > Some(2));
         let before = cpu_seconds();
         assert!(cpu_seconds() >= before && before > 0.0);
     }
 
     #[test]
-    fn missing_and_malformed_fields_are_none() {
-        assert_eq!(Status::parse("VmRSSx:\t7 kB\nThreads:\tmany\n"), Status::default());
-        let parsed = Status::parse("VmRSS:\t  7 kB\n");
-        assert_eq!(parsed, Status { resident_bytes: Some(7168), ..Status::default() });
+    fn the_name_of_the_process_may_be_cut_within_a_letter() {
+        let own = std::fs::read_to_string("/proc/self/status").unwrap();
+        let (_, rest) = own.split_once('\n').unwrap();
+        let renamed = [b"Name:\t\xd1\x8f\xd1\n", rest.as_bytes()].concat();
+        assert!(parse(&renamed).unwrap().vmrss > Some(100));
     }
 }

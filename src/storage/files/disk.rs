@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::{FallocateFlags, StatVfsMountFlags, fallocate, fstatvfs, statvfs};
+use rustix::process::{Resource, getrlimit};
 
 use crate::storage::error::LogError;
 use crate::storage::files::{ReadAt, neighbours, sys};
@@ -233,11 +234,7 @@ pub(crate) fn has_less_than(directory: &Path, bytes: u64, inodes: u64) -> bool {
 /// limit.
 fn longest_file() -> u64 {
     static LIMIT: OnceLock<u64> = OnceLock::new();
-    *LIMIT.get_or_init(|| {
-        let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
-        let line = limits.lines().find_map(|line| line.strip_prefix("Max file size"));
-        line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(u64::MAX)
-    })
+    *LIMIT.get_or_init(|| getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX))
 }
 
 /// Opens a file for reading and writing. If it doesn't exist, creates it with the access of its neighbours.
