@@ -11,7 +11,7 @@ pub(crate) fn seeded(cases: u32) -> Config {
 
 /// Converts hexadecimal digits to bytes.
 pub(crate) fn hex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    hex::decode(text).unwrap()
 }
 
 /// The offset, timestamp, key, value and headers of a record, for comparisons.

@@ -87,12 +87,7 @@ impl<'a> Request<'a> {
         let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
         let patterns = match self.patterns.as_slice() {
             [only] => format!("--regexp={only}"),
-            several => format!(
-                "--file=sha256:{}",
-                String::from_iter(
-                    Sha256::digest(several.join("\n")).iter().map(|byte| format!("{byte:02x}"))
-                )
-            ),
+            several => format!("--file=sha256:{}", hex::encode(Sha256::digest(several.join("\n")))),
         };
         let names = self.names.iter().map(|name| name.trim_matches('/').to_owned());
         Purpose { selection: names.chain(flags).chain([patterns]).collect(), start: None }

@@ -49,7 +49,7 @@ pub(crate) fn presign(
     };
     let key =
         scope_parts.into_iter().fold(format!("AWS4{}", credential.secret_access_key).into_bytes(), sign);
-    parameters.push(("X-Amz-Signature", hex(&sign(key, &text))));
+    parameters.push(("X-Amz-Signature", hex::encode(sign(key, &text))));
     parameters
 }
 
@@ -61,11 +61,7 @@ pub(crate) fn query(parameters: &[(&str, String)]) -> String {
 }
 
 fn sha256(text: &str) -> String {
-    hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest::digest(&digest::SHA256, text.as_bytes()))
 }
 
 #[cfg(test)]

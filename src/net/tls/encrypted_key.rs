@@ -58,8 +58,7 @@ pub(super) fn decrypt_traditional(
     password: &str,
 ) -> Result<Vec<u8>, &'static str> {
     let (cipher, digits) = header.split_once(',').ok_or_else(|| ciphers::unsupported_name(header))?;
-    let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    let iv: Vec<u8> = (0..digits.len()).step_by(2).map_while(byte).collect();
+    let iv = hex::decode(digits).map_err(|_| WRONG_PASSWORD)?;
     // OpenSSL's EVP_BytesToKey with one round.
     let salted = [password.as_bytes(), iv.get(..8).ok_or(WRONG_PASSWORD)?].concat();
     let first = Md5::digest(&salted);

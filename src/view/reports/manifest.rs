@@ -26,7 +26,6 @@ use serde::Serialize;
 use crate::format::file_kind::FileKind;
 use crate::format::names::FileState;
 use crate::inspect::manifest::{Contents, DamageSummary, Depth, Distinct, Entry};
-use crate::storage::files::hashing::Sum;
 use crate::units::Timestamp;
 use crate::units::printable::{escape_json, is_printable};
 use crate::view::formats::record_json::{Bytes, iso};
@@ -99,7 +98,7 @@ fn sha256sum(entry: &Entry, out: &mut Vec<u8>) {
     if path.iter().any(|byte| matches!(byte, b'\\' | b'\n' | b'\r')) {
         out.push(b'\\');
     }
-    out.extend_from_slice(hex(sum).as_bytes());
+    out.extend_from_slice(hex::encode(sum).as_bytes());
     out.extend_from_slice(b"  ");
     for byte in path {
         match byte {
@@ -118,7 +117,7 @@ fn text(entry: &Entry, out: &mut Vec<u8>) {
     let time = |time: Option<Timestamp>| time.and_then(|time| iso(time.0));
     let offsets = contents.and_then(|contents| contents.offsets);
     let columns = [
-        entry.sha256.as_ref().map(hex),
+        entry.sha256.map(hex::encode),
         size(entry).map(|size| size.to_string()),
         entry.modified.and_then(modified),
         Some(kind_name(kind)),
@@ -181,13 +180,6 @@ fn named<T, N: Display>(distinct: &Distinct<T>, number: impl Fn(&T) -> N) -> Opt
 /// The kind of file with its state, such as `.deleted`.
 fn kind_name(kind: &FileKind) -> String {
     format!("{}{}", kind.word, kind.state.suffix())
-}
-
-fn hex(sum: &Sum) -> String {
-    sum.iter().fold(String::with_capacity(2 * sum.len()), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 fn modified((seconds, nanoseconds): (i64, u32)) -> Option<String> {
@@ -257,7 +249,7 @@ fn json(entry: &Entry, out: &mut Vec<u8>) {
     let offsets = contents.and_then(|contents| contents.offsets);
     let line = Line {
         path: Bytes::new(entry.path.as_os_str().as_bytes()),
-        sha256: entry.sha256.as_ref().map(hex),
+        sha256: entry.sha256.map(hex::encode),
         size: size(entry),
         mtime: entry.modified.and_then(modified),
         kind: entry.kind.word,
