@@ -62,7 +62,7 @@ impl Cluster {
         let mut addresses = addresses.into_iter();
         let (sender, answers) = mpsc::channel();
         let (mut head_start, mut under_way) = (HEAD_START, 0_usize);
-        let mut failure = ClientError::new(ErrorKind::TimedOut, "no broker has answered in time");
+        let mut failure = ClientError::unanswered("no broker has answered in time");
         loop {
             if let Some(address) = addresses.next().filter(|_| Instant::now() < limit.end()) {
                 let (ask, sender) = (ask.clone(), sender.clone());

@@ -385,7 +385,7 @@ impl Cluster {
             match self.shared.refreshing.try_lock_until(limit.end()) {
                 Some(guard) => break guard,
                 None if limit.remaining().is_zero() => {
-                    return Err(ClientError::new(ErrorKind::TimedOut, "no broker has answered in time"));
+                    return Err(ClientError::unanswered("no broker has answered in time"));
                 }
                 None => {}
             }

@@ -140,13 +140,29 @@ pub struct ClientError {
     is_passing: bool,
     /// Whether a broker may have carried out the request all the same.
     is_in_doubt: bool,
+    /// Whether the time ran out without any answer, and the reason has no advice yet.
+    is_unanswered: bool,
 }
 
 impl ClientError {
     pub(super) fn new(kind: ErrorKind, reason: impl Into<String>) -> Self {
         let is_passing = matches!(kind, ErrorKind::Unreachable | ErrorKind::TimedOut);
         let reason = reason.into().into();
-        Self { kind, code: None, broker: None, request: None, reason, is_passing, is_in_doubt: false }
+        Self {
+            kind,
+            code: None,
+            broker: None,
+            request: None,
+            reason,
+            is_passing,
+            is_in_doubt: false,
+            is_unanswered: false,
+        }
+    }
+
+    /// Creates the error of a wait that has ended without any answer.
+    pub(super) fn unanswered(reason: &str) -> Self {
+        Self { is_unanswered: true, ..Self::new(ErrorKind::TimedOut, reason) }
     }
 
     pub(super) fn of_code(code: ErrorCode) -> Self {
@@ -182,7 +198,10 @@ impl ClientError {
     /// Describes a failure to get credentials. One that passes reaches the caller only when the time is over.
     pub(super) fn of_issuer(issuer: &str, failure: &Failure<String>) -> Self {
         let kind = if failure.is_passing() { ErrorKind::TimedOut } else { ErrorKind::Authentication };
-        Self::new(kind, format!("{issuer}: {}", failure.error))
+        Self {
+            is_unanswered: failure.is_unanswered,
+            ..Self::new(kind, format!("{issuer}: {}", failure.error))
+        }
     }
 
     pub(super) fn of_io(error: &io::Error) -> Self {
@@ -191,7 +210,7 @@ impl ClientError {
         }
         match error.kind() {
             io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => {
-                Self::new(ErrorKind::TimedOut, "there was no answer in time")
+                Self::unanswered("there was no answer in time")
             }
             io::ErrorKind::UnexpectedEof => {
                 Self::new(ErrorKind::Unreachable, "the broker closed the connection")
@@ -220,13 +239,21 @@ impl ClientError {
     /// Adds a sentence that says what may help.
     pub(crate) fn with_advice(mut self, advice: &str) -> Self {
         self.reason = format!("{}. {advice}", self.reason).into();
+        self.is_unanswered = false;
         self
     }
 
-    /// See [`retry::with_timeout_advice`].
+    /// Names the time limit and its option, if waiting longer may help.
     pub(super) fn with_timeout_advice(mut self, timeout: Duration) -> Self {
-        self.reason = retry::with_timeout_advice(&self.reason, timeout).into();
+        if std::mem::take(&mut self.is_unanswered) {
+            self.reason = retry::timeout_advice(&self.reason, timeout).into();
+        }
         self
+    }
+
+    /// Whether a longer time limit may help. Other errors have a cause that waiting doesn't cure, or have advice already.
+    pub(crate) const fn is_unanswered(&self) -> bool {
+        self.is_unanswered
     }
 
     /// The message without the broker and the request.

@@ -11,7 +11,7 @@ use parking_lot::{Condvar, Mutex};
 use super::api::Api;
 use super::connection::Connection;
 use super::context::Context;
-use super::error::{ClientError, ErrorKind};
+use super::error::ClientError;
 use super::time_limit::TimeLimit;
 
 /// The most connections to one broker, busy or idle.
@@ -80,7 +80,7 @@ impl Pool {
 }
 
 pub(super) fn not_answered_in_time() -> ClientError {
-    ClientError::new(ErrorKind::TimedOut, "earlier requests were not answered in time")
+    ClientError::unanswered("earlier requests were not answered in time")
 }
 
 impl Connections {

@@ -118,9 +118,14 @@ impl Registry {
                 }
             }
         });
-        let answer = result
-            .ok_or_else(|| format!("{self}: earlier requests have failed"))?
-            .map_err(|failure| retry::with_timeout_advice(&failure.error, timeout))?;
+        let answer =
+            result.ok_or_else(|| format!("{self}: earlier requests have failed"))?.map_err(|failure| {
+                if failure.is_unanswered {
+                    retry::timeout_advice(&failure.error, timeout)
+                } else {
+                    failure.error
+                }
+            })?;
         Ok((answer.status().as_u16(), answer.into_body()))
     }
 
@@ -134,6 +139,7 @@ impl Registry {
         let headers = self.request_headers(deadline).map_err(|error| Failure {
             error: format!("{self}: {error}"),
             retry_after: error.is_passing().then_some(Duration::ZERO),
+            is_unanswered: error.is_unanswered(),
         })?;
         let count = self.servers.len();
         let share =
@@ -158,6 +164,7 @@ impl Registry {
             };
             last.error = format!("the registry {}: {}", server.confluent, failure.error);
             last.retry_after = last.retry_after.max(failure.retry_after);
+            last.is_unanswered = failure.is_unanswered;
         }
         Err(last)
     }

@@ -207,6 +207,15 @@ fn a_controller_is_recognised() {
 }
 
 #[test]
+fn only_a_missing_answer_gets_the_advice_to_wait_longer() {
+    let advised = |error: ClientError| error.with_timeout_advice(Duration::from_secs(1));
+    let count = |error: ClientError| advised(advised(error)).to_string().matches("cluster_timeout").count();
+    assert_eq!(count(ClientError::unanswered("silence")), 1);
+    assert_eq!(count(ClientError::unanswered("silence").with_advice("Use another address")), 0);
+    assert_eq!(count(ClientError::of_code(ErrorCode::NOT_ENOUGH_REPLICAS).because("none came in time")), 0);
+}
+
+#[test]
 fn a_timeout_names_the_option_only_if_the_option_has_set_it() {
     let broker = FakeBroker::start(|_| Reply::Silence);
     let mut settings = Settings::from_address(&format!("kafka://{}", broker.address)).unwrap();

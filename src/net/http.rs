@@ -93,7 +93,7 @@ pub(crate) fn refusal<B>(answer: &Response<B>) -> Failure<String> {
     if let Some(seconds @ 1..) = retry_after.map(|pause| pause.as_secs()) {
         error += &format!(" with Retry-After: {seconds}");
     }
-    Failure { error, retry_after }
+    Failure::new(error, retry_after)
 }
 
 impl HttpError {
@@ -103,7 +103,7 @@ impl HttpError {
             Self::Lasting(cause) => Failure::lasting(cause.to_owned()),
             Self::Io(error) => match (tls::explain(&error), error.kind()) {
                 (Some(cause), _) => Failure::lasting(format!("TLS: {cause}")),
-                (None, TimedOut) => Failure::passing("there was no answer in time".to_owned()),
+                (None, TimedOut) => Failure::unanswered("there was no answer in time".to_owned()),
                 (None, ConnectionReset | Other) => Failure::passing(error.to_string()),
                 (None, _) => contact.judge(error.to_string()),
             },

@@ -56,7 +56,7 @@ impl<T: Clone> Renewed<T> {
         let mut state = self
             .state
             .try_lock_until(deadline)
-            .ok_or_else(|| Failure::passing("there was no answer in time".to_owned()))?;
+            .ok_or_else(|| Failure::unanswered("there was no answer in time".to_owned()))?;
         let (current, cooldown) = &mut *state;
         let now = uptime();
         let contact = match current {

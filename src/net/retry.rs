@@ -23,6 +23,8 @@ pub(crate) struct Failure<E> {
     pub(crate) error: E,
     /// The least pause before another attempt. `None` if repeating doesn't help.
     pub(crate) retry_after: Option<Duration>,
+    /// Whether the time ran out without any answer, so that a longer time limit may help.
+    pub(crate) is_unanswered: bool,
 }
 
 /// The growing pauses between the attempts of one call.
@@ -53,12 +55,20 @@ pub(crate) fn notice(began: Instant, cause: &dyn Display) {
 }
 
 impl<E> Failure<E> {
+    pub(crate) const fn new(error: E, retry_after: Option<Duration>) -> Self {
+        Self { error, retry_after, is_unanswered: false }
+    }
+
     pub(crate) const fn passing(error: E) -> Self {
-        Self { error, retry_after: Some(Duration::ZERO) }
+        Self::new(error, Some(Duration::ZERO))
     }
 
     pub(crate) const fn lasting(error: E) -> Self {
-        Self { error, retry_after: None }
+        Self::new(error, None)
+    }
+
+    pub(crate) const fn unanswered(error: E) -> Self {
+        Self { error, retry_after: Some(Duration::ZERO), is_unanswered: true }
     }
 
     pub(crate) const fn is_passing(&self) -> bool {
@@ -66,7 +76,11 @@ impl<E> Failure<E> {
     }
 
     pub(crate) fn map<F>(self, change: impl FnOnce(E) -> F) -> Failure<F> {
-        Failure { error: change(self.error), retry_after: self.retry_after }
+        Failure {
+            error: change(self.error),
+            retry_after: self.retry_after,
+            is_unanswered: self.is_unanswered,
+        }
     }
 }
 
@@ -120,11 +134,16 @@ impl Pauses {
     }
 }
 
+/// Adds the time limit and its option to the message of a request that has got no answer.
+pub(crate) fn timeout_advice(message: &str, timeout: Duration) -> String {
+    format!("{message} ({timeout:?}); to wait longer, raise -o cluster_timeout")
+}
+
 /// Adds the time limit and its option to a message that ends with "in time". Any other message has a cause that waiting
 /// doesn't cure, or has advice already.
 pub(crate) fn with_timeout_advice(message: &str, timeout: Duration) -> String {
     match message.ends_with(" in time") {
-        true => format!("{message} ({timeout:?}); to wait longer, raise -o cluster_timeout"),
+        true => timeout_advice(message, timeout),
         false => message.to_owned(),
     }
 }
@@ -185,9 +204,8 @@ mod tests {
 
     #[test]
     fn no_pause_reaches_beyond_the_deadline() {
-        let sleeps = |retry_after| {
-            Pauses::new().sleep_after(&Failure { error: "", retry_after }, Instant::now() + HOUR)
-        };
+        let sleeps =
+            |retry_after| Pauses::new().sleep_after(&Failure::new("", retry_after), Instant::now() + HOUR);
         assert!(sleeps(Some(Duration::ZERO)));
         assert!(!sleeps(None) && !sleeps(Some(HOUR)) && !sleeps(Some(Duration::MAX)));
     }
@@ -200,7 +218,7 @@ mod tests {
             (Duration::ZERO, None, Ok(())),
         ] {
             let mut cooldown = Cooldown::new(own, own);
-            assert!(cooldown.attempt::<()>(|| Err(Failure { error: "refused", retry_after })).is_err());
+            assert!(cooldown.attempt::<()>(|| Err(Failure::new("refused", retry_after))).is_err());
             assert_eq!(cooldown.attempt(|| Ok(())).map_err(|failure| failure.error), expected);
         }
     }

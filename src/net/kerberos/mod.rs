@@ -93,7 +93,7 @@ impl Kerberos {
             .spawn(work)
             .map_err(|error| Failure::passing(error.to_string()))?;
         let result = result.recv_timeout(deadline.saturating_duration_since(Instant::now()));
-        result.unwrap_or_else(|_| Err(Failure::passing("the KDC has not answered in time".to_owned())))
+        result.unwrap_or_else(|_| Err(Failure::unanswered("the KDC has not answered in time".to_owned())))
     }
 
     /// Returns `None` if another login lasts beyond the deadline.

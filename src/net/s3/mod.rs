@@ -377,10 +377,7 @@ impl Bucket {
             };
             upload.inspect(|upload| upload.note_failure(begun.elapsed()));
             self.traffic.lock().failures += 1;
-            let named = retry::Failure {
-                error: format!("{server}: {}", failure.error),
-                retry_after: failure.retry_after,
-            };
+            let named = retry::Failure::new(format!("{server}: {}", failure.error), failure.retry_after);
             if !pauses.sleep_after(&named, *deadline.get_or_insert(Instant::now() + self.timeout)) {
                 if let Some(upload) = upload.filter(|_| failure.is_passing()) {
                     upload.give_up(failure.error.to_string());
@@ -444,7 +441,7 @@ impl Bucket {
             *credentials.write() = Arc::new(Credentials::new(self.location.profile.clone(), None));
         }
         let error = refusal.explain(action, self.credentials().as_deref());
-        Failure { error, retry_after: refusal.retry_after }
+        Failure::new(error, refusal.retry_after)
     }
 }
 

@@ -192,13 +192,15 @@ pub(super) fn hint(error: &rustls::Error) -> Option<&'static str> {
         }
         CertificateError::Revoked => "It is listed in ssl.crl.location",
         CertificateError::UnknownRevocationStatus => "ssl.crl.location has no current list of its issuer",
-        // The library has no variants of its own for these two.
-        _ if format!("{cause:?}").contains("UnsupportedCertVersion") => {
-            "A certificate of version 1 needs its direct issuer in the trust store, and a signature with SHA-2"
-        }
-        _ if format!("{cause:?}").contains("CaUsedAsEndEntity") => {
-            "The server shows the certificate of a CA, which the trust store lacks"
-        }
+        CertificateError::Other(other) => match other.0.downcast_ref()? {
+            webpki::Error::UnsupportedCertVersion => {
+                "A certificate of version 1 needs its direct issuer in the trust store, and a signature with SHA-2"
+            }
+            webpki::Error::CaUsedAsEndEntity => {
+                "The server shows the certificate of a CA, which the trust store lacks"
+            }
+            _ => return None,
+        },
         _ => return None,
     })
 }
