@@ -3,6 +3,9 @@
 //! ```text
 //! ff ff ff ff | length of the header (4 bytes, little-endian) | header, a flatbuffer | buffers, each padded to 8 bytes
 //! ```
+//!
+//! The crate `arrow-ipc` could write them. But with its dependencies, version 60 takes three minutes of processor time in
+//! a release build, most of it for `arrow-select`, which topicfs has no use for.
 
 use std::io::{self, Write};
 
