@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use super::args::{CheckArgs, ConfigArgs, ConfigCommand};
-use crate::config::{WrittenBy, Config};
+use crate::config::{Config, WrittenBy};
 use crate::opened::options::topic_options::TopicRule;
 
 /// Runs `topicfs config`.

@@ -18,6 +18,8 @@ pub(super) struct Failure {
     pub(super) cause: Arc<str>,
     /// Whether a broker has answered, so that its other partitions may be fine.
     pub(super) is_of_partition: bool,
+    /// See [`ClientError::is_unanswered`].
+    pub(super) is_unanswered: bool,
     /// Set if the reader's own request has ended the work.
     pub(super) stopped: Option<Stopped>,
 }
@@ -25,7 +27,7 @@ pub(super) struct Failure {
 impl Failure {
     /// Creates the error of a partition whose broker answers.
     pub(super) fn new(kind: io::ErrorKind, cause: &str) -> Self {
-        Self { kind, cause: cause.into(), is_of_partition: true, stopped: None }
+        Self { kind, cause: cause.into(), is_of_partition: true, is_unanswered: false, stopped: None }
     }
 
     pub(super) fn gone() -> Self {
@@ -36,9 +38,12 @@ impl Failure {
         Self::new(io::ErrorKind::TimedOut, "a partition has no leader")
     }
 
-    /// See [`retry::with_timeout_advice`].
-    pub(super) fn with_timeout_advice(self, timeout: Duration) -> Self {
-        Self { cause: retry::with_timeout_advice(&self.cause, timeout).into(), ..self }
+    /// Names the time limit and its option, if waiting longer may help.
+    pub(super) fn with_timeout_advice(mut self, timeout: Duration) -> Self {
+        if std::mem::take(&mut self.is_unanswered) {
+            self.cause = retry::timeout_advice(&self.cause, timeout).into();
+        }
+        self
     }
 
     pub(super) fn into_error(self, path: &Path, action: &'static str) -> LogError {
@@ -56,7 +61,11 @@ impl From<&ClientError> for Failure {
             _ if error.is_passing() => io::ErrorKind::TimedOut,
             _ => io::ErrorKind::Other,
         };
-        Self { is_of_partition: error.code().is_some(), ..Self::new(kind, &error.to_string()) }
+        Self {
+            is_of_partition: error.code().is_some(),
+            is_unanswered: error.is_unanswered(),
+            ..Self::new(kind, &error.to_string())
+        }
     }
 }
 

@@ -92,7 +92,8 @@ impl Outages {
     /// Returns the error for a wait that has ended without an answer. `last` is the error of the last attempt.
     pub(super) fn time_out(&self, partition: &ClusterPartition, last: Option<&Failure>) -> Failure {
         let metadata = self.cluster.last_metadata();
-        let cause = match (self.cluster.broker_of(&partition.info.name), last) {
+        let broker = self.cluster.broker_of(&partition.info.name);
+        let cause = match (broker, last) {
             (Some(_), Some(last)) => return last.clone(),
             (Some(id), None) => {
                 let address =
@@ -101,6 +102,10 @@ impl Outages {
             }
             (None, _) => "LEADER_NOT_AVAILABLE: the partition has no leader".to_owned(),
         };
-        Failure { is_of_partition: false, ..Failure::new(io::ErrorKind::TimedOut, &cause) }
+        Failure {
+            is_of_partition: false,
+            is_unanswered: broker.is_some(),
+            ..Failure::new(io::ErrorKind::TimedOut, &cause)
+        }
     }
 }

@@ -139,15 +139,6 @@ pub(crate) fn timeout_advice(message: &str, timeout: Duration) -> String {
     format!("{message} ({timeout:?}); to wait longer, raise -o cluster_timeout")
 }
 
-/// Adds the time limit and its option to a message that ends with "in time". Any other message has a cause that waiting
-/// doesn't cure, or has advice already.
-pub(crate) fn with_timeout_advice(message: &str, timeout: Duration) -> String {
-    match message.ends_with(" in time") {
-        true => timeout_advice(message, timeout),
-        false => message.to_owned(),
-    }
-}
-
 impl<E: Clone> Cooldown<E> {
     pub(crate) const fn new(first: Duration, longest: Duration) -> Self {
         Self { first, longest, failed: None }
