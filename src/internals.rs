@@ -3,6 +3,30 @@
 //! Nothing here is promised to other programs. An item has the same path below this module as below the crate.
 //! CI also checks the library without this module, so that the compiler reports code that only tests call.
 
+use crate::catalog::Catalog;
+use crate::fs::mounted::Fs;
+use crate::log::LogError;
+use crate::opened::options::Options;
+use crate::opened::source::Opened;
+
+/// The commands open their source through `reader`, which also sets up the user's cache.
+impl Fs {
+    /// Opens a source by its name. Starts no thread, and opens nothing for writing.
+    ///
+    /// # Errors
+    /// If the source can't be opened, see [`Catalog::open`].
+    pub fn open(spec: &str, mut options: Options, config_text: String) -> Result<Self, LogError> {
+        let source = options.open_source(spec, &options.archive_access())?;
+        source.unpack_in(options.cache.unpack_room());
+        Ok(Self::of(source, options, config_text))
+    }
+
+    /// Shows the partitions of an open source.
+    pub fn of(source: Catalog, options: Options, config_text: String) -> Self {
+        Self::showing(Opened::new(source, options), config_text)
+    }
+}
+
 pub mod caller {
     pub use crate::caller::{Caller, ThreadId};
 }

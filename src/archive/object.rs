@@ -417,7 +417,7 @@ impl Part {
     }
 }
 
-/// The cache evicts only files whose names have five numbers.
+/// The cache evicts only files whose names have at least five numbers.
 fn name_in_cache(range: &Range<u64>, checksum: u32) -> String {
     format!("{:x}_{:x}_{checksum:x}_0_0", range.start, range.end)
 }

@@ -136,7 +136,7 @@ impl Walk {
         match member {
             Ok(member) => self.tree.add(&name, member)?,
             Err(why) => {
-                self.tree.note(position, TAR_BLOCK, format!("{} is not shown: {why}", name.display()))
+                self.tree.note(position, TAR_BLOCK, format!("{} is not shown: {why}", name.display()));
             }
         }
         Ok(end)

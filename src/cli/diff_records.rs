@@ -79,7 +79,7 @@ fn source_gaps(opened: &Opened, partitions: &Partitions, is_whole: &dyn Fn(&str)
     let tree = opened.source.tree();
     let topics: BTreeSet<_> =
         partitions.values().map(|one| &one.name.topic).filter(|topic| is_whole(topic)).collect();
-    let of_topics = topics.into_iter().flat_map(|topic| topic_gaps::of_topic(&opened, &tree, topic));
+    let of_topics = topics.into_iter().flat_map(|topic| topic_gaps::of_topic(opened, &tree, topic));
     of_topics.chain(tree.listing_gaps(&is_whole)).chain(tree.archive_gaps().to_vec()).collect()
 }
 

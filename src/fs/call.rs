@@ -184,13 +184,13 @@ impl Call<'_> {
     fn settle_changed_partitions(&self) {
         let snapshots = Vec::from_iter(self.listed.snapshots.borrow().values().cloned());
         for snapshot in snapshots {
-            if let Some(history) = snapshot.partition.live()
+            if let Some(live) = snapshot.partition.live()
                 && snapshot.generation().is_ok_and(|then| {
                     snapshot.partition.untouched_since(then).is_ok_and(|from| from > Offset(0))
                 })
             {
                 // The next attempt meets an outage itself.
-                let _ = history.settle_lost_runs(&[(&snapshot.partition, ALL_OFFSETS)], &|_| Offset(0));
+                let _ = live.settle_lost_runs(&[(&snapshot.partition, ALL_OFFSETS)], &|_| Offset(0));
             }
         }
     }

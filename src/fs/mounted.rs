@@ -23,9 +23,7 @@ use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::names::{Names, all};
 use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::waiting::Waiting;
-use crate::opened::options::Options;
 
-use crate::catalog::Catalog;
 use crate::fs::silence::Silences;
 use crate::opened::source::Opened;
 use crate::view::formats::format::Formats;
@@ -61,23 +59,6 @@ impl Deref for Fs {
 }
 
 impl Fs {
-    /// Opens a source by its name. Starts no thread, and opens nothing for writing.
-    ///
-    /// # Errors
-    /// If the source can't be opened, see [`Catalog::open`].
-    #[cfg(feature = "internals")]
-    pub fn open(spec: &str, mut options: Options, config_text: String) -> Result<Self, crate::log::LogError> {
-        let source = options.open_source(spec, &options.archive_access())?;
-        source.unpack_in(options.cache.unpack_room());
-        Ok(Self::of(source, options, config_text))
-    }
-
-    /// Shows the partitions of an open source.
-    #[cfg(feature = "internals")]
-    pub fn of(source: Catalog, options: Options, config_text: String) -> Self {
-        Self::showing(Opened::new(source, options), config_text)
-    }
-
     pub(crate) fn showing(opened: Opened, config_text: String) -> Self {
         Self {
             config_text,

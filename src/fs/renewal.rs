@@ -51,12 +51,12 @@ pub(super) fn reserve_for_opening(fs: &Fs, call: &Call<'_>, caller: &Caller, nod
 pub(super) fn settle_lost_records(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<(), FsError> {
     let Some(topic) = node.topic().filter(|_| call.source.live().is_some()) else { return Ok(()) };
     let selected = offsets_of(fs, call, node);
-    let Some(history) = selected.first().and_then(|(partition, _)| partition.live()) else {
+    let Some(live) = selected.first().and_then(|(partition, _)| partition.live()) else {
         return Ok(());
     };
     let wants = Vec::from_iter(selected.iter().map(|(partition, offsets)| (&***partition, offsets.clone())));
     let used = LazyCell::new(|| first_used_offsets(fs, call, topic));
-    history.settle_lost_runs(&wants, &|info| {
+    live.settle_lost_runs(&wants, &|info| {
         used.get(&info.name.partition).copied().unwrap_or(ALL_OFFSETS.end)
     })?;
     call.look_again();

@@ -135,9 +135,9 @@ impl Selection<'_> {
 
     fn plan(&self, outcome: &mut Outcome) -> Result<Vec<Piece>, Error> {
         let opened = &self.topics.opened;
-        let mut names = Names::new(&opened, std::slice::from_ref(&self.name))?;
-        self.note(names.gaps(&opened), outcome)?;
-        let selected = names.take_new(&opened);
+        let mut names = Names::new(opened, std::slice::from_ref(&self.name))?;
+        self.note(names.gaps(opened), outcome)?;
+        let selected = names.take_new(opened);
         let partitions = || selected.iter().map(|one| &*one.partition);
         // An earlier selection may have left the ends of a live cluster's logs.
         partitions().for_each(Partition::forget_end);
@@ -155,7 +155,7 @@ impl Selection<'_> {
             wanted.push(Wanted { from: self.from, to: self.to, ..Wanted::all(view, isolation) });
         }
         let mut pieces = Vec::new();
-        for (lane, plan) in plan::plan(&opened, &wanted).into_iter().enumerate() {
+        for (lane, plan) in plan::plan(opened, &wanted).into_iter().enumerate() {
             match plan {
                 Ok(mut plan) => {
                     self.note(plan.gaps.drain(..), outcome)?;

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::SystemTime;
 
 use topicfs::internals::catalog::Catalog;
-use topicfs::internals::format::batch::{Batch, Decoder, Limits, Prefix};
+use topicfs::internals::format::batch::Limits;
 use topicfs::internals::format::checkpoint::parse_offsets;
 use topicfs::internals::format::names::{
     FileState as NameState, FileType, Kind, LOG_STARTS, PartitionDir, SegmentFile,

@@ -17,7 +17,6 @@ use topicfs::internals::fs::attributes::callers::Purpose;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::fs::names::inodes::Entry;
 use topicfs::internals::fs::names::node::ROOT_INO;
-use topicfs::internals::log::source::ReadCost;
 use topicfs::internals::opened::options::topic_options::TopicOptions;
 use topicfs::internals::opened::options::{Isolation, Options};
 use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp};

@@ -2,14 +2,12 @@
 
 use std::fs::{self, File};
 use std::io::Read as _;
-use std::ops::Range;
 
 use kafka_protocol::records::Compression;
 
 use crate::common::batches::Plan;
-use crate::common::mounted::{Mounted, has, wait_until};
-use crate::common::process::Run;
-use crate::common::script::{bash, made_by, sh};
+use crate::common::mounted::{Mounted, has};
+use crate::common::script::{bash, made_by};
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::SimulatedCluster;
 use crate::common::size::some_of;

@@ -54,11 +54,11 @@ impl Transfer<'_> {
             // The batches of the first step were all there at the same time.
             _ if !step.is_compacted || place.next == place.first => None,
             Some(origin) => {
-                Interval::in_first_pass(&opened, partition, origin, time_since(state.caught_up_ms))
+                Interval::in_first_pass(opened, partition, origin, time_since(state.caught_up_ms))
             }
-            None => Some(Interval::since_end(&opened, partition, state.caught_up_ms.map(Timestamp))),
+            None => Some(Interval::since_end(opened, partition, state.caught_up_ms.map(Timestamp))),
         };
-        let risk = interval.and_then(|interval| interval.risk(&opened, self.source.cleaner()));
+        let risk = interval.and_then(|interval| interval.risk(opened, self.source.cleaner()));
         let risk = state.run.recount.add_turn(&step.view, step.tally.clone(), Offset(place.first), risk);
         state.open_doubt = state.run.recount.open_reason();
         self.warn_of_tombstones(risk, state);

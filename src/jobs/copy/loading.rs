@@ -99,9 +99,9 @@ impl Loader<'_> {
     fn read(mut self, pieces: Vec<Piece>) -> anyhow::Result<Ended> {
         let Source { opened, follows, .. } = self.source;
         if *follows {
-            following::follow(&opened, self.packing, pieces, &mut self)?;
+            following::follow(opened, self.packing, pieces, &mut self)?;
         } else {
-            rounds::read(&opened, self.packing, pieces, &mut self)?;
+            rounds::read(opened, self.packing, pieces, &mut self)?;
         }
         if !(self.is_stopped)() {
             self.deliver()?;

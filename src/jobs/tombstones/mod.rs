@@ -95,8 +95,8 @@ pub(super) fn warning(name: &str, reason: &str, place: &str) -> String {
 
 /// Identifies the logs as the next reader will get them. Each number is the same in another process.
 pub(super) fn origins(opened: &Opened, partitions: &[&Partition]) -> Vec<u64> {
-    if let Some(history) = partitions.first().and_then(|first| first.live()) {
-        history.find_replicas(&Vec::from_iter(partitions.iter().map(|one| &***one)));
+    if let Some(live) = partitions.first().and_then(|first| first.live()) {
+        live.find_replicas(&Vec::from_iter(partitions.iter().map(|one| &***one)));
     }
     partitions.iter().map(|one| origin_of(opened, one)).collect()
 }

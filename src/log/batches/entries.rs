@@ -83,7 +83,7 @@ impl<F: ReadAt + Clone> Entries<F> {
     }
 
     /// The position at which the walk ends.
-    pub const fn len(&self) -> u64 {
+    pub(crate) const fn len(&self) -> u64 {
         self.len
     }
 

@@ -62,8 +62,8 @@ pub(super) fn confirm_all(all: &mut [Located<'_>], max_age: Duration) -> Result<
     }
     let compacted = due.iter().map(|(_, one)| one).filter(|one| one.stretches.last_missing().is_some());
     let compacted = Vec::from_iter(compacted.map(|one| one.partition));
-    if let Some(history) = compacted.first().and_then(|first| first.live()) {
-        history.find_replicas(&Vec::from_iter(compacted.iter().map(|partition| &***partition)));
+    if let Some(live) = compacted.first().and_then(|first| first.live()) {
+        live.find_replicas(&Vec::from_iter(compacted.iter().map(|partition| &***partition)));
     }
     due.iter_mut().for_each(|(_, one)| one.drop_compacted_elsewhere());
     // A request names a partition once. Dropping a stretch moves only those that were checked before.
@@ -73,8 +73,8 @@ pub(super) fn confirm_all(all: &mut [Located<'_>], max_age: Duration) -> Result<
             Vec::from_iter(due.iter_mut().map(|(_, one)| one).filter(|one| index < one.stretches.all.len()));
         let batches =
             Vec::from_iter(asked.iter().map(|one| (&**one.partition, one.stretches.all[index].last)));
-        let Some(history) = asked.first().and_then(|first| first.partition.live()) else { break };
-        let verdicts = history.confirm(&batches)?;
+        let Some(live) = asked.first().and_then(|first| first.partition.live()) else { break };
+        let verdicts = live.confirm(&batches)?;
         for (one, _) in asked.into_iter().zip(verdicts).filter(|(_, fits)| !fits) {
             one.stretches.all.remove(index).run.remove_file();
         }
@@ -82,8 +82,8 @@ pub(super) fn confirm_all(all: &mut [Located<'_>], max_age: Duration) -> Result<
     for (confirmation, one) in due {
         // The source knows of the gaps in later stretches, since it has fetched them.
         let loaded = one.stretches.last_missing().filter(|_| one.stretches.confirmed.is_none());
-        if let Some((history, last_missing)) = one.partition.live().zip(loaded) {
-            history.note_missing(one.partition, last_missing);
+        if let Some((live, last_missing)) = one.partition.live().zip(loaded) {
+            live.note_missing(one.partition, last_missing);
         }
         one.stretches.confirmed = Some(confirmation);
         one.stretches.space.note_saved(one.partition, saved_len(one.stretches.runs()));
@@ -262,14 +262,14 @@ impl Located<'_> {
     fn begin_confirmation(&mut self) -> Result<Confirmation, LogError> {
         let log_start = self.partition.log_start()?;
         let truncations = self.partition.count_truncations();
-        let history = self.partition.live();
-        if history.is_none() && !self.is_untruncated() {
+        let live = self.partition.live();
+        if live.is_none() && !self.is_untruncated() {
             self.stretches.discard();
         }
         let stretches = &mut *self.stretches;
         if stretches.prefix.is_none()
             && let Some(cache) = self.cache
-            && let Some(id) = history.and_then(|history| history.lasting_id(self.partition))
+            && let Some(id) = live.and_then(|live| live.lasting_id(self.partition))
         {
             let paths = cache.paths_with(stretches.prefix.insert(prefix_of(id)));
             stretches.all.extend(paths.into_iter().filter_map(|path| Stretch::open(&stretches.space, path)));

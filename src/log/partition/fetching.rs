@@ -129,7 +129,7 @@ impl Partition {
     }
 
     pub(crate) fn known_compaction(&self) -> KnownCompaction {
-        self.live().map(|history| history.compaction(&self.info)).unwrap_or_default()
+        self.live().map(|live| live.compaction(&self.info)).unwrap_or_default()
     }
 
     /// See [`LiveSource::removed_among`].
@@ -138,9 +138,9 @@ impl Partition {
         offsets: impl IntoIterator<Item = Offset>,
         recheck: Recheck,
     ) -> Result<RoaringTreemap, LogError> {
-        let Some(history) = self.live() else { return Ok(RoaringTreemap::new()) };
+        let Some(live) = self.live() else { return Ok(RoaringTreemap::new()) };
         let offsets = offsets.into_iter().map(|offset| offset.0.cast_unsigned()).collect();
-        Ok(history.removed_among(&[(&self.info, &offsets)], recheck)?.pop().unwrap_or_default())
+        Ok(live.removed_among(&[(&self.info, &offsets)], recheck)?.pop().unwrap_or_default())
     }
 
     /// Counts the truncations that a live cluster has reported to this process.

@@ -330,7 +330,7 @@ impl Snapshot {
             match result.and_then(|entries| work(snapshot, &entries)) {
                 Ok(done) => match self.partition.known_compaction() {
                     now if now.log_end.is_some() && now.origin != origin => {
-                        attempts.retry(self.partition.stale())?
+                        attempts.retry(self.partition.stale())?;
                     }
                     _ => return Ok(done),
                 },

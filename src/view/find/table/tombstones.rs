@@ -26,18 +26,18 @@ impl Table {
         let views = || self.ranges[lanes.clone()].iter().map(|(view, _)| view);
         let first = &self.ranges[lanes.start].0.partition;
         let mut removed = ByLane::new();
-        let Some(history) = first.live() else { return scan(removed) };
+        let Some(live) = first.live() else { return scan(removed) };
         let mut earlier_rows = Vec::new();
         for _ in 0..MAX_SCANS {
             let mut found = scan(removed.clone())?;
             let logs =
                 Vec::from_iter(views().zip(&found.0).map(|(view, own)| (&**view.partition, &own.rows)));
-            let mut gone = history.removed_among(&logs, Recheck::InDoubt)?;
+            let mut gone = live.removed_among(&logs, Recheck::InDoubt)?;
             let new_rows =
                 Vec::from_iter(found.0.iter().zip(&earlier_rows).map(|(own, earlier)| &own.rows - earlier));
             let logs = Vec::from_iter(views().map(|view| &**view.partition).zip(&new_rows));
             gone.iter_mut()
-                .zip(history.removed_among(&logs, Recheck::All)?)
+                .zip(live.removed_among(&logs, Recheck::All)?)
                 .for_each(|(own, more)| *own |= more);
             if gone.iter().all(RoaringTreemap::is_empty) {
                 views().for_each(|view| view.warn_of_mixed_replicas());
@@ -56,7 +56,7 @@ impl Table {
             let logs = Vec::from_iter(views().map(|view| &**view.partition).zip(undecided));
             let gone = gone
                 .iter()
-                .zip(history.removed_among(&logs, Recheck::InDoubt)?)
+                .zip(live.removed_among(&logs, Recheck::InDoubt)?)
                 .map(|(rows, others)| rows | others);
             lanes.clone().zip(gone).for_each(|(lane, own)| *removed.entry(lane).or_default() |= own);
             earlier_rows = found.0.into_iter().map(|own| own.rows).collect();
