@@ -108,7 +108,6 @@ impl fmt::Display for ErrorCode {
 
 /// What callers have to tell apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum ErrorKind {
     /// The topic, the partition or the offset doesn't exist, or no longer.
     Gone,

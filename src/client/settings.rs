@@ -18,7 +18,6 @@ const CREDENTIAL_MARKS: [char; 2] = ['@', '='];
 
 /// How to reach a cluster. [`Settings::from_address`] and [`Settings::from_properties`] make it.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Settings {
     /// `host:port` of some brokers. They are only asked for the others.
     pub bootstrap: Vec<String>,
@@ -45,7 +44,6 @@ pub struct Settings {
 
 /// The settings can't be used. The message contains no value that may be a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SettingsError {
     /// The text has no address of a broker.
     #[error(

@@ -30,7 +30,6 @@ pub struct CheckpointError {
 
 /// The fault in one line of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum CheckpointFault {
     /// The line is not UTF-8, or has NUL bytes.
     #[error("it is not text")]

@@ -32,7 +32,6 @@ pub enum ControlType {
 
 /// The reason why a control record can't be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ControlError {
     /// The key or value is too short.
     #[error("{got} bytes are too few for a control record's {part}, which takes {expected}")]

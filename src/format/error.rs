@@ -7,7 +7,6 @@ use crate::units::Offset;
 
 /// The reason why bytes are not a valid batch, or why the records of a batch can't be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum BatchError {
     /// There are fewer bytes than a header has.
     #[error("{got} bytes are too few for a header, which takes {expected}")]
@@ -174,7 +173,6 @@ pub enum BatchError {
 
 /// The reason why one record or message can't be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum RecordFault {
     /// The bytes end before the record does.
     #[error("it is cut short")]

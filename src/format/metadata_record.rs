@@ -63,7 +63,6 @@ pub enum Resource<'a> {
 
 /// The reason why a metadata record can't be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum MetadataFault {
     /// The frame version belongs to a later release.
     #[error("frame version {got}, known are 0 and 1")]

@@ -7,7 +7,6 @@ use crate::format::uuid::Uuid;
 
 /// The reason why a `partition.metadata` can't be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum PartitionMetadataError {
     /// The file is empty.
     #[error("it is empty")]

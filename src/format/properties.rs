@@ -18,7 +18,6 @@ pub struct Properties {
 
 /// The reason why a properties file can't be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum PropertiesError {
     /// `\u` is not followed by four hexadecimal digits.
     #[error("line {line}: \\u is not followed by four hexadecimal digits")]

@@ -64,7 +64,6 @@ impl LastBatch {
 
 /// The reason why a producer snapshot can't be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SnapshotError {
     /// The file is shorter than the header.
     #[error("{got} bytes are too few for a producer snapshot, which takes {expected} at least")]

@@ -212,7 +212,9 @@ impl Call<'_> {
             Node::Topic(topic) => self.source.data_directory_of(topic, None),
             // Readers of a dead topic must not take the threads that serve the root.
             Node::All(key) | Node::OfAll(key, _) => self.source.data_directory_of_all(&key.topic),
-            Node::Schemas(topic) | Node::Schema(topic, _) => self.source.data_directory_of_all(topic),
+            Node::Schemas(topic) | Node::Schema(topic, _) | Node::TopicReadme(topic) => {
+                self.source.data_directory_of_all(topic)
+            }
             node => {
                 let key = node.partition()?;
                 self.source.data_directory_of(&key.topic, Some(&key.label))

@@ -12,8 +12,8 @@ use jiff::tz::TimeZone;
 
 use crate::decode::Provenance;
 use crate::input::error::{LineError, quote};
-use crate::input::input::bare;
 use crate::input::record::LineRecord;
+use crate::input::saved_text::bare;
 use crate::units::Timestamp;
 use crate::view::formats::csv::is_formula;
 use crate::view::formats::encoding::{Encoding, Encodings};

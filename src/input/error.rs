@@ -9,7 +9,6 @@ use crate::units::printable::Printable;
 
 /// The reason why a line can't be read as a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum LineError {
     /// The line is longer than a record may be.
     #[error("record too large: max.message.bytes is {most}, and the input alone has at least {len} bytes")]

@@ -2,7 +2,7 @@
 
 use serde::de::IgnoredAny;
 
-use crate::input::input::{LineWarning, bare};
+use crate::input::saved_text::{LineWarning, bare};
 use crate::input::{exports, jsonl};
 use crate::view::formats::json::as_json;
 

@@ -12,7 +12,7 @@
 //! A line that [`crate::view::formats::tsv`] or [`crate::view::formats::jsonl`] has rendered is read as the same record, if the
 //! writer has the same options. `types` applies them, and warns where a form has lost something.
 //!
-//! [`input`] handles files that a text editor or a spreadsheet has saved. A record borrows from its line.
+//! [`saved_text`] handles files that a text editor or a spreadsheet has saved. A record borrows from its line.
 //! Bytes are only copied if they contain an escape or are encoded. This module uses no clock, and reads files only for schemas.
 
 #![cfg_attr(not(test), deny(clippy::indexing_slicing))]
@@ -23,13 +23,12 @@ mod dead_letters;
 mod ends;
 pub(crate) mod error;
 mod exports;
-#[expect(clippy::module_inception, reason = "it was released as `view::lines::input`")]
-pub(crate) mod input;
 pub(crate) mod jsonl;
 mod lookalikes;
 pub(crate) mod reader;
 mod record;
 mod refusal;
+pub(crate) mod saved_text;
 pub(crate) mod tsv;
 mod types;
 mod values;
@@ -130,8 +129,8 @@ fn parse_with(
         LineFormat::Csv => Ok(Parsed::of_texts(csv::parse(line)?, Provenance::Export)),
         LineFormat::Json => values::of_document(line),
         LineFormat::Keyed => Ok(values::with_key(line, b"\t")),
-        LineFormat::Tsv => tsv::parse_row(input::bare(line)),
-        LineFormat::Jsonl => jsonl::parse_with(input::bare(line), &encoder),
+        LineFormat::Tsv => tsv::parse_row(saved_text::bare(line)),
+        LineFormat::Jsonl => jsonl::parse_with(saved_text::bare(line), &encoder),
     }
 }
 

@@ -6,8 +6,8 @@ use std::mem::discriminant;
 use crate::decode::{Concern, Notation, Part, Provenance};
 use crate::input::csv::{CsvOptions, Table};
 use crate::input::error::{LineError, quote};
-use crate::input::input::{self, LineWarning};
 use crate::input::record::{LineRecord, Parsed};
+use crate::input::saved_text::{self, LineWarning};
 use crate::input::types::LineTypes;
 use crate::input::{LineFormat, dead_letters, exports, jsonl, lookalikes, parse_with, values};
 use crate::units::{PartitionId, Timestamp};
@@ -88,19 +88,19 @@ impl LineReader {
     #[inline]
     pub(super) fn read<'a>(&mut self, line: &'a [u8]) -> Result<Option<LineRecord<'a>>, LineError> {
         if !self.has_record {
-            input::check_first(self.format, line)?;
+            saved_text::check_first(self.format, line)?;
         }
         let mut parsed = match self.format {
             LineFormat::Csv => match self.table.read(line)? {
                 Some(record) => Parsed::of_texts(record, self.table.provenance()),
                 None => return Ok(None),
             },
-            _ if input::is_blank(self.format, line) => return Ok(None),
+            _ if saved_text::is_blank(self.format, line) => return Ok(None),
             LineFormat::Keyed => values::with_key(line, &self.options.key_separator),
             LineFormat::Jsonl if !line.starts_with(b"{\"") && line.contains(&b'\n') => {
                 self.read_object(&values::on_one_line(line)?)?.into_owned()
             }
-            LineFormat::Jsonl => self.read_object(input::bare(line))?,
+            LineFormat::Jsonl => self.read_object(saved_text::bare(line))?,
             _ => parse_with(self.format, line, &self.types.encoder)?,
         };
         for (name, value) in &self.options.headers {
@@ -232,7 +232,7 @@ impl LineReader {
         }
         self.has_record = true;
         if let Some(time) = record.timestamp {
-            if input::looks_like_seconds(time) {
+            if saved_text::looks_like_seconds(time) {
                 self.warn(LineWarning::Seconds(time));
             }
             if let Some(retention_ms) =

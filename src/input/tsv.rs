@@ -15,7 +15,7 @@
 //!
 //! Any other backslash makes the line invalid. COPY drops it instead, or reads a shorter number. But no program writes
 //! such escapes: they show that the text wasn't escaped at all, like `C:\Users` from a spreadsheet. A carriage return at
-//! the end of a line is removed, see [`super::input`].
+//! the end of a line is removed, see [`super::saved_text`].
 
 use std::borrow::Cow;
 

@@ -6,9 +6,9 @@ use serde::de::IgnoredAny;
 
 use crate::decode::Provenance;
 use crate::input::error::LineError;
-use crate::input::input::bare;
 use crate::input::jsonl::syntax;
 use crate::input::record::{LineRecord, Parsed};
+use crate::input::saved_text::bare;
 use crate::view::formats::json::push_minified;
 
 pub(super) fn of_document(document: &[u8]) -> Result<Parsed<'_>, LineError> {

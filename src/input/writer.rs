@@ -15,8 +15,8 @@ use crate::input::LineFormat;
 use crate::input::assembler::{LineAssembler, LineEnd, PendingWrite};
 use crate::input::csv::Table;
 use crate::input::error::LineError;
-use crate::input::input::{self, LineWarning};
 use crate::input::reader::{LineOptions, LineReader};
+use crate::input::saved_text::{self, LineWarning};
 use crate::units::Timestamp;
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::{fits_alone, largest_record};
@@ -323,7 +323,7 @@ impl Target {
         let records = pending.lines().filter_map(|line| {
             let is_record = match self.reader.format {
                 LineFormat::Csv => !matches!(table.read(line.bytes), Ok(None)),
-                format => !input::is_blank(format, line.bytes),
+                format => !saved_text::is_blank(format, line.bytes),
             };
             let record = is_record.then_some((number, before));
             (number, before) = (number + pending.count_lines(before..line.end), line.end);

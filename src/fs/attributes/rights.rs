@@ -113,8 +113,8 @@ impl Rights {
             Node::Readme | Node::Ignore | Node::ControlFile(ControlFile::Version) => {
                 self.rights_of_names(call, None).map(Owner::readable_by_all_who_enter)
             }
-            node if node.is_topic_readme() => {
-                self.rights_of_names(call, node.topic()).map(Owner::readable_by_all_who_enter)
+            Node::TopicReadme(topic) => {
+                self.rights_of_names(call, Some(topic)).map(Owner::readable_by_all_who_enter)
             }
             Node::ControlFile(ControlFile::Problems) => {
                 self.rights_of_all(call, None, &[Origin::Metadata, Origin::ServerProperties])

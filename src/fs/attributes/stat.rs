@@ -130,7 +130,7 @@ fn attributes_once(
         Node::Of(key, Item::Suspects) => {
             attributes.set_size(Content::Suspects(call.view(key)?).size(effort)?);
         }
-        Node::Schema(topic, name) if !node.is_topic_readme() => {
+        Node::Schema(topic, name) => {
             let text = without_waiting(|| schemas::text(call, topic, name)).transpose()?;
             attributes.set_size(text.map(|text| text.len() as u64));
         }
@@ -234,12 +234,13 @@ fn written_below(call: &Call<'_>, key: &PartitionKey, end: Offset) -> Result<Sys
 /// Whether this is a text of topicfs that never changes while mounted.
 fn is_fixed(node: &Node) -> bool {
     match node {
-        Node::Readme | Node::Ignore | Node::ControlFile(ControlFile::Version | ControlFile::Config) => true,
+        Node::Readme | Node::TopicReadme(_) | Node::Ignore => true,
+        Node::ControlFile(file) => matches!(file, ControlFile::Version | ControlFile::Config),
         Node::Of(_, item) => matches!(
             item,
             Item::ByOffsetReadme | Item::ByKeyReadme | Item::ByTimeReadme | Item::OffsetsReadme
         ),
         Node::OfAll(_, item) => matches!(item, AllItem::ByKeyReadme | AllItem::ByTimeReadme),
-        _ => node.is_topic_readme(),
+        _ => false,
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
             let text = [begin, readmes::README].concat();
             if call.source.brokers().is_some() { readmes::of_cluster(&text) } else { text }.into_bytes()
         }
-        node if node.is_topic_readme() => readmes::TOPIC.into(),
+        Node::TopicReadme(_) => readmes::TOPIC.into(),
         Node::Ignore => ignore_file(call),
         Node::ControlFile(file) => files::control_file(fs, *file),
         Node::Topics(_) | Node::TopicInfo(..) => overview::text(call, &fs.rights, node)?,

@@ -104,7 +104,7 @@ fn topic_names(call: &Call<'_>, topic: &Arc<str>) -> Result<Vec<(OsString, Node)
     };
     let mut names: Vec<_> = partitions.iter().map(|one| partition(&one.label)).collect();
     // `all` isn't listed, since `orders/*/log` and `grep -r` would find each record twice.
-    names.push((grammar::README.into(), Node::topic_readme(topic)));
+    names.push((grammar::README.into(), Node::TopicReadme(topic.clone())));
     for (name, form) in IN_TOPIC {
         names.push((name.into(), Node::TopicInfo(topic.clone(), form)));
     }

@@ -242,7 +242,7 @@ fn topic_child(call: &Call<'_>, topic: &Arc<str>, name: &str) -> Result<Node, Fs
         return Ok(Node::TopicInfo(topic.clone(), form));
     }
     if name == README {
-        return Ok(Node::topic_readme(topic));
+        return Ok(Node::TopicReadme(topic.clone()));
     }
     if name == TOPIC_GROUPS {
         return coordinators::groups_of_topic(call, topic).ok_or(FsError::NotFound);

@@ -30,9 +30,6 @@ pub(crate) const fn is_at_opening(start: Offset) -> bool {
     start.0 > AT_OPENING.0 - OPENING_STARTS
 }
 
-/// The path of a topic's `README.txt`, as seen from `schemas`. No name in that directory has a slash.
-const TOPIC_README: &str = "../README.txt";
-
 /// The inode number that FUSE prescribes for the root.
 pub const ROOT_INO: u64 = 1;
 
@@ -67,8 +64,10 @@ pub enum Node {
     OfAll(AllKey, AllItem),
     /// `schemas` of a topic.
     Schemas(Arc<str>),
-    /// A file in `schemas`: the topic, and the file's name. The name `../README.txt` stands for the topic's own `README.txt`.
+    /// A file in `schemas`: the topic, and the file's name.
     Schema(Arc<str>, Arc<str>),
+    /// The `README.txt` of a topic.
+    TopicReadme(Arc<str>),
     /// An append file of a topic.
     TopicAppend(Arc<str>, LineFormat),
     /// `brokers.tsv`, or `brokers.jsonl`.
@@ -416,15 +415,6 @@ pub enum RecordsKind {
 }
 
 impl Node {
-    /// Returns the node of a topic's `README.txt`. It has no variant of its own, since other programs match all variants.
-    pub(crate) fn topic_readme(topic: &Arc<str>) -> Self {
-        Self::Schema(topic.clone(), TOPIC_README.into())
-    }
-
-    pub(crate) fn is_topic_readme(&self) -> bool {
-        matches!(self, Self::Schema(_, name) if &**name == TOPIC_README)
-    }
-
     /// The name that this node stands in for, if it is a stand-in.
     pub(crate) const fn unreadable(&self) -> Option<&UnreadableName> {
         match self {
@@ -487,6 +477,7 @@ impl Node {
             | Self::Topics(_)
             | Self::Brokers(_)
             | Self::TopicInfo(..)
+            | Self::TopicReadme(_)
             | Self::TopicAppend(..)
             | Self::Schema(..) => false,
             Self::Coordinator(node) => node.is_dir(),
@@ -508,6 +499,7 @@ impl Node {
         match self {
             Self::Topic(topic)
             | Self::TopicInfo(topic, _)
+            | Self::TopicReadme(topic)
             | Self::TopicAppend(topic, _)
             | Self::Schemas(topic)
             | Self::Schema(topic, _) => Some(topic),

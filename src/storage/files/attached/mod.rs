@@ -5,7 +5,7 @@
 //! in a way that commands accept. [`archive`](crate::archive) opens archives, `tree` has their members,
 //! and `stored` describes a file for another process.
 //!
-//! The table belongs to the process, because the public types name files by their paths alone. An archive leaves the table when its
+//! The table belongs to the process, because all layers name files by their paths alone. An archive leaves the table when its
 //! `Catalog` is dropped.
 
 pub(crate) mod stored;
