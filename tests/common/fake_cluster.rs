@@ -1,4 +1,4 @@
-//! A broker in this process that serves a [`Model`] as each partition of the topic `t`.
+//! A broker in this process that serves a [`Model`] as each partition of one topic, usually `t`.
 
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -39,6 +39,7 @@ pub struct FakeCluster {
 
 struct ServedLog {
     model: RwLock<Model>,
+    topic: TopicName,
     metadata_version: i16,
     port: OnceLock<i32>,
     silent_port: i32,
@@ -52,15 +53,25 @@ struct ServedLog {
 
 impl FakeCluster {
     pub fn start(model: &Model) -> Self {
-        Self::with_metadata_version(model, 12)
+        Self::of_topic("t", model)
     }
 
     /// Before version 10, topics have no ids.
     pub fn with_metadata_version(model: &Model, metadata_version: i16) -> Self {
+        Self::new("t", model, metadata_version)
+    }
+
+    /// The name matters for Kafka's internal topics, whose records topicfs never decodes with a registry's schemas.
+    pub fn of_topic(topic: &str, model: &Model) -> Self {
+        Self::new(topic, model, 12)
+    }
+
+    fn new(topic: &str, model: &Model, metadata_version: i16) -> Self {
         let model = RwLock::new(model.clone());
         let silent = FakeBroker::start(|_| Reply::Silence);
         let served = Arc::new(ServedLog {
             model,
+            topic: TopicName(topic.to_owned().into()),
             metadata_version,
             port: OnceLock::new(),
             silent_port: silent.port(),
@@ -136,7 +147,7 @@ impl ServedLog {
                 let brokers = [(SILENT_BROKER, self.silent_port), (1, *self.port.wait())];
                 let brokers: Vec<_> = brokers.into_iter().filter(|(id, _)| leaders.contains(id)).collect();
                 let mut answer = metadata(&brokers, &leaders);
-                answer.topics[0].name = Some(topic());
+                answer.topics[0].name = Some(self.topic.clone());
                 answer.topics[0].topic_id = "00000000-0000-0000-0000-000000000002".parse().unwrap();
                 request.answer(&answer.with_cluster_id(Some("fake".into())))
             }
@@ -146,7 +157,7 @@ impl ServedLog {
                     .fetch_add(usize::from(wanted.topics[0].partitions.len() > 1), Ordering::SeqCst);
                 request.answer(&offsets(&self.model.read(), &wanted))
             }
-            ApiKey::DescribeLogDirs => request.answer(&sizes(&self.model.read())),
+            ApiKey::DescribeLogDirs => request.answer(&sizes(&self.topic, &self.model.read())),
             _ => request.answer(&self.fetch(&request.decode())),
         }
     }
@@ -180,13 +191,10 @@ impl ServedLog {
         };
         let partitions = wanted.iter().map(|wanted| answer(wanted)).collect();
         self.fetched_bytes.fetch_add(sent, Ordering::SeqCst);
-        let topic = FetchableTopicResponse::default().with_topic(topic()).with_partitions(partitions);
+        let topic =
+            FetchableTopicResponse::default().with_topic(self.topic.clone()).with_partitions(partitions);
         FetchResponse::default().with_responses(vec![topic])
     }
-}
-
-fn topic() -> TopicName {
-    TopicName("t".into())
 }
 
 fn offsets(model: &Model, request: &ListOffsetsRequest) -> ListOffsetsResponse {
@@ -206,15 +214,18 @@ fn offsets(model: &Model, request: &ListOffsetsRequest) -> ListOffsetsResponse {
         answer.with_offset(offset).with_timestamp(timestamp)
     };
     let partitions = request.topics[0].partitions.iter().map(answer);
-    let topic = ListOffsetsTopicResponse::default().with_name(topic()).with_partitions(partitions.collect());
+    let topic = ListOffsetsTopicResponse::default()
+        .with_name(request.topics[0].name.clone())
+        .with_partitions(partitions.collect());
     ListOffsetsResponse::default().with_topics(vec![topic])
 }
 
-fn sizes(model: &Model) -> DescribeLogDirsResponse {
+fn sizes(topic: &TopicName, model: &Model) -> DescribeLogDirsResponse {
     let size = model.entries().map(|entry| entry.bytes.len() as i64).sum();
     let partition = DescribeLogDirsPartition::default().with_partition_size(size);
     let partitions = (0..PARTITIONS).map(|number| partition.clone().with_partition_index(number));
-    let topic = DescribeLogDirsTopic::default().with_name(topic()).with_partitions(partitions.collect());
+    let topic =
+        DescribeLogDirsTopic::default().with_name(topic.clone()).with_partitions(partitions.collect());
     let directory = DescribeLogDirsResult::default().with_topics(vec![topic]);
     DescribeLogDirsResponse::default().with_results(vec![directory])
 }

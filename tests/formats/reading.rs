@@ -26,7 +26,7 @@ use topicfs::internals::units::{LeaderEpoch, Offset, Timestamp};
 enum Place {
     Directory,
     Memory,
-    /// Each partition is served by a broker of its own, as `t/0`.
+    /// Each partition is served by a broker of its own, as partition 0 of its topic.
     Cluster,
 }
 
@@ -64,8 +64,9 @@ fn for_each_partition_in(
                     continue;
                 }
                 if place == Place::Cluster {
-                    let cluster = FakeCluster::start(&Model::of_fixture(partition));
-                    check(&shown::open(&cluster.spec(), options.clone()), "t/0", partition);
+                    let cluster = FakeCluster::of_topic(&partition.topic, &Model::of_fixture(partition));
+                    let served = shown::open(&cluster.spec(), options.clone());
+                    check(&served, &format!("{}/0", partition.topic), partition);
                 } else {
                     check(&fs, &path, partition);
                 }
