@@ -35,11 +35,26 @@ pub(super) fn is_blank(format: LineFormat, line: &[u8]) -> bool {
 /// Checks the encoding of the first line of a file.
 ///
 /// # Errors
-/// [`LineError::Utf16`] if the line has the mark of UTF-16 and should have more than a value.
+/// [`LineError::Utf16`] if the line is UTF-16 and should have more than a value.
 pub(super) fn check_first(format: LineFormat, line: &[u8]) -> Result<(), LineError> {
-    // A binary key may begin like the mark. But in UTF-16, each tab, brace and comma has a NUL.
-    let is_utf16 = has_utf16_mark(line) && line.contains(&0);
-    if (format.has_keys() || format == LineFormat::Json) && is_utf16 { Err(LineError::Utf16) } else { Ok(()) }
+    if (format.has_keys() || format == LineFormat::Json) && is_utf16(line) {
+        Err(LineError::Utf16)
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether a line is UTF-16. Either it has the byte-order mark of UTF-16 and a NUL (tabs, braces and newlines
+/// have one), or each pair of bytes has exactly one NUL, always in the same place. The last pair may be
+/// incomplete, because lines are split in the middle of the newline's pair.
+///
+/// The answer only refuses input, and never chooses an encoding. Otherwise a table without a mark would be stored with its NULs.
+fn is_utf16(line: &[u8]) -> bool {
+    let pairs = || line.as_chunks::<2>().0.iter();
+    let all_ascii = |nul: usize, other: usize| {
+        pairs().len() > 0 && pairs().all(|pair| pair.get(nul) == Some(&0) && pair.get(other) != Some(&0))
+    };
+    has_utf16_mark(line) && line.contains(&0) || all_ascii(0, 1) || all_ascii(1, 0)
 }
 
 /// A probable mistake in lines that are still appended.
@@ -129,8 +144,14 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_is_recognised_by_its_mark() {
-        for text in ["\u{feff}k\tv", "\u{feff}schlüssel\tüber", "\u{feff}{\"value\":\"日本\"}"] {
+    fn utf_16_is_recognised_in_the_first_line() {
+        for text in [
+            "k\tv",
+            "\u{feff}k\tv",
+            "\u{feff}schlüssel\tüber",
+            "\u{feff}{\"value\":\"日本\"}",
+            "{\"value\":1}",
+        ] {
             let little = utf16(&format!("{text}\n"), u16::to_le_bytes);
             let big = utf16(&format!("{text}\n"), u16::to_be_bytes);
             for bytes in [little, big] {
@@ -139,8 +160,7 @@ mod tests {
                 assert_eq!(check_first(LineFormat::Text, line), Ok(()), "plain lines keep each byte");
             }
         }
-        let others: [&[u8]; 7] = [
-            b"k\0\t\0v\0",
+        let others: [&[u8]; 6] = [
             b"",
             b"k\tv",
             "schl\u{fc}ssel\t日本".as_bytes(),

@@ -56,6 +56,7 @@ fn byte_order_marks_carriage_returns_and_blank_lines_are_ignored() {
 fn another_encoding_or_separator_is_refused_before_anything_is_appended() {
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     for (target, bytes, cause) in [
+        ("t/0.tsv", utf16(TSV), "UTF-16"),
         ("t/0.tsv", utf16(&format!("\u{feff}{TSV}")), "UTF-16"),
         ("t/0.jsonl", utf16(&format!("\u{feff}{JSONL}")), "UTF-16"),
         ("t/0.tsv", TSV.replace('\t', ";").into_bytes(), "this line has `;`"),
@@ -116,7 +117,7 @@ fn append_files_accept_the_same_inputs() {
         fs::write(own.mount.path(&format!("t/0/{file}")), text).unwrap();
     }
     assert_eq!(own.log(), "one\ntwo\none\ntwo\n");
-    let utf16: Vec<u8> = format!("\u{feff}{TSV}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> = TSV.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let error = fs::write(own.mount.path("t/0/append.tsv"), utf16).unwrap_err();
     assert_eq!((error.raw_os_error(), own.log().lines().count()), (Some(libc::EINVAL), 4));
 }
