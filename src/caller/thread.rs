@@ -77,7 +77,7 @@ impl ThreadId {
         File::open(self.path("exe"))
     }
 
-    /// Returns the path of the standard input. That of a pipe or a socket is relative.
+    /// Returns the path of the standard input. The path is relative for a pipe or a socket.
     pub(crate) fn input(self) -> Option<PathBuf> {
         fs::read_link(self.path("fd/0")).ok()
     }

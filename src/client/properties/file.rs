@@ -47,7 +47,7 @@ pub(crate) fn is_client_file(bytes: &[u8]) -> bool {
     !is_binary(bytes) && syntax(&unicode::to_utf8(bytes).unwrap_or(bytes.into())).is_some()
 }
 
-/// Whether a file has zero bytes, as every segment does. Those of UTF-16 don't count.
+/// Whether a file has zero bytes, as every segment does. The zero bytes of UTF-16 text don't count.
 pub(crate) fn is_binary(bytes: &[u8]) -> bool {
     unicode::to_utf8(bytes).is_ok_and(|text| text.contains(&0))
 }

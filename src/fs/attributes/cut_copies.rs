@@ -33,9 +33,9 @@ pub(crate) struct Estimates(Mutex<LruCache<u64, FileEstimates>>);
 /// Both lists begin with the newest estimate.
 #[derive(Debug, Clone, Default)]
 struct FileEstimates {
-    /// Those of all programs, listings included.
+    /// The estimates that any program got, also in a listing.
     shown: Vec<u64>,
-    /// Those of programs that may copy the file, with their threads.
+    /// The estimates of programs that may copy the file, each with its thread.
     for_copies: Vec<(ThreadId, u64)>,
 }
 

@@ -60,7 +60,7 @@ pub struct AppendOptions {
     pub dedupe_buffer_bytes: usize,
 }
 
-/// What is kept on this machine's disk.
+/// The place and the limits of the disk cache.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CacheOptions {
     /// Whether `directory` is used.

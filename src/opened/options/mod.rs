@@ -54,7 +54,7 @@ pub struct Options {
     pub reading: ReadOptions,
     /// What may be written, and how old records are removed.
     pub appending: AppendOptions,
-    /// What is kept on this machine's disk.
+    /// The place and the limits of the disk cache.
     pub cache: CacheOptions,
     /// Who else may use a mount.
     pub sharing: SharingOptions,
