@@ -8,7 +8,7 @@ use topicfs::Topics;
 fn main() -> Result<(), Box<dyn Error>> {
     let words: Vec<String> = std::env::args().collect();
     let [_, source, topic] = &words[..] else { return Err("usage: records SOURCE TOPIC".into()) };
-    let topics = Topics::open(source, &["isolation=read_committed"])?;
+    let topics = Topics::open(source, &[])?;
     let outcome = topics.select(topic).for_each(|record| {
         let value = record.value().unwrap_or_default().escape_ascii();
         println!("{}\t{}\t{value}", record.partition(), record.offset());

@@ -6,10 +6,6 @@
 # their segment still exists.
 from: first-segment
 
-# Fail with an I/O error at a corrupt batch, so that no incomplete copy looks complete.
-# The default, skip, continues with the next valid batch.
-on_damage: error
-
 # List all formats, also .log, which has the original bytes.
 formats_listed: [txt, jsonl, tsv, log]
 

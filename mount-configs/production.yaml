@@ -13,6 +13,3 @@
 # A program that would wait for a larger download fails with "File too large": `cp` of a huge log, or its first look-up by key.
 # `cat`, `grep` and `less` still stream a log of any size.
 download_limit: 1GiB
-
-# Fetched records leave the disk when nobody has read them for an hour.
-cache_age: 1h

@@ -27,8 +27,8 @@ topics:
     value: json
     formats_listed: [txt, jsonl, csv]
 
-  # Committed records only, with times in the timezone of the accountants.
+  # Also the records of aborted transactions, with times in the timezone of the accountants.
   payments:
-    isolation: read_committed
+    isolation: read_uncommitted
     timezone: Europe/Berlin
     tail_records: 100

@@ -5,7 +5,7 @@
 //! ```no_run
 //! use std::ops::ControlFlow;
 //!
-//! let topics = topicfs::Topics::open("backup.tar", &["isolation=read_committed"])?;
+//! let topics = topicfs::Topics::open("backup.tar", &["up_to=high-watermark"])?;
 //! topics.select("orders").since("last-1h")?.for_each(|record| {
 //!     println!("{} {:?}", record.offset(), record.value());
 //!     ControlFlow::Continue(())

@@ -76,7 +76,7 @@ impl fmt::Display for Timestamp {
 }
 
 /// A half-open range of timestamps: `from` is included, `to` is not.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Period {
     /// The first millisecond of the period.
     pub from: Timestamp,
@@ -91,6 +91,11 @@ impl Period {
     /// Whether a record with this timestamp lies in the period. Records without a timestamp lie in no period.
     pub fn contains(self, timestamp: Timestamp) -> bool {
         !timestamp.is_none() && self.from <= timestamp && timestamp < self.to
+    }
+
+    /// Returns the times that both periods have.
+    pub(crate) fn within(self, other: Self) -> Self {
+        Self { from: self.from.max(other.from), to: self.to.min(other.to) }
     }
 
     /// Whether the period overlaps the times from `smallest` to `largest`, both included.

@@ -286,6 +286,36 @@ fn one_module_asks_proc_about_other_programs_and_none_decides_by_an_errno_of_our
     }
 }
 
+/// A warning is no cure for a wrong answer. So each one has one of these kinds in `tests/warnings.tsv`:
+///
+/// | kind | meaning |
+/// |---|---|
+/// | `failure` | It logs an error that the reader gets too. |
+/// | `notice` | It changes no answer. |
+/// | `limit` | Kafka or the files don't tell more. |
+/// | `write` | It is about a destination, and no reader gets it. |
+#[test]
+fn every_warning_is_listed_with_its_reason() {
+    let marks = ["warn!(", "observer.warn(", "Cause::Unexplained", "Cause::OtherReplica"];
+    let warns =
+        |line: &&str| line.trim().starts_with(".warn(") || marks.iter().any(|mark| line.contains(mark));
+    let table = document("tests/warnings.tsv");
+    let mut listed = BTreeMap::new();
+    for row in table.lines().skip(1) {
+        let [place, count, kind, reason] = Vec::from_iter(row.split('\t'))[..] else { panic!("{row}") };
+        assert!(["failure", "notice", "limit", "write"].contains(&kind) && reason.ends_with('.'), "{row}");
+        listed.insert(PathBuf::from(place), count.parse::<usize>().unwrap());
+    }
+    let mut found = BTreeMap::new();
+    for (path, text) in sources() {
+        let place = listed.keys().find(|place| path.starts_with(place)).unwrap_or(&path);
+        *found.entry(place.clone()).or_default() += text.lines().filter(warns).count();
+    }
+    found.retain(|_, count| *count > 0);
+    let changed = Vec::from_iter(found.iter().filter(|(place, count)| listed.get(*place) != Some(count)));
+    assert!(changed.is_empty() && found.len() == listed.len(), "judge the warnings in {changed:?}");
+}
+
 #[test]
 fn unsafe_code_is_in_few_files() {
     for (path, text) in sources() {

@@ -10,8 +10,6 @@ Settings = Mapping[str, object]
 _PROVIDER = """config.providers=env
 config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
 """
-# Unlike Java's consumer, librdkafka's hides aborted transactions by default.
-_DEFAULTS = {"isolation.level": "read_committed"}
 # These are the names of `SchemaRegistryClient`.
 _RENAMED = {"url": "schema.registry.url"}
 _SECRET = re.compile(
@@ -37,7 +35,7 @@ def client_file(settings: Settings) -> ClientFile:
         raise TypeError("topicfs can't call oauth_cb; use sasl.oauthbearer.token.endpoint.url, or the option token_command")
     text = _PROVIDER
     variables = {}
-    for index, (name, value) in enumerate({**_DEFAULTS, **settings}.items()):
+    for index, (name, value) in enumerate(settings.items()):
         if not re.fullmatch(r"[\w.-]+", name):
             raise ValueError(f"{name!r} is not a client property")
         if isinstance(value, str | bytes | int | float | os.PathLike):

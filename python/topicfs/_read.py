@@ -25,7 +25,7 @@ def read(
     start: Bound | None = None,
     end: Bound | None = None,
     where: str | None = None,
-    committed: bool = False,
+    committed: bool | None = None,
     decode: bool = False,
     schema: pa.Schema | pa.DataType | None = None,
     key_schema: pa.Schema | pa.DataType | None = None,
@@ -41,7 +41,7 @@ def read(
             A `timedelta` means that long ago.
         end: The offset or time before which the records end.
         where: A filter of jq, such as `.value.total > 100`.
-        committed: Leaves out aborted and open transactions.
+        committed: `False` adds the records of aborted and open transactions, which are left out by default.
         decode: Gives keys and values the types of their schemas. Without a schema they are text.
         schema: The type of the values, for plain JSON or in place of their schemas.
         key_schema: The same for keys.
@@ -55,7 +55,7 @@ def read(
         _warn_unless_utc(end)
     words = ["--format=arrow"]
     words += flags({"from": _bound(start), "to": _bound(end), "where": where})
-    words += flags({"committed": committed, "decoded": decode})
+    words += [*isolation(committed), *flags({"decoded": decode})]
     words += [f"-o{_option(name, value)}" for name, value in (options or {}).items()]
     topics = [topic] if isinstance(topic, str) else topic
     client = None
@@ -66,6 +66,11 @@ def read(
     given = {"key": key_schema, "value": schema}
     types = {name: to_json(of) for name, of in given.items() if of is not None}
     return Reader(Process("cat", words, {"--types": json.dumps(types)}, client))
+
+
+def isolation(committed: bool | None) -> list[str]:
+    """Returns the words that choose an isolation level. `None` leaves that to the options."""
+    return {None: [], True: ["--committed"], False: ["-oisolation=read_uncommitted"]}[committed]
 
 
 def flags(values: Mapping[str, str | bool | None]) -> list[str]:

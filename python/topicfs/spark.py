@@ -17,7 +17,7 @@ from pyspark.sql.pandas.types import from_arrow_schema, to_arrow_schema
 from pyspark.sql.types import StructType
 
 from topicfs._process import Process, TopicfsWarning
-from topicfs._read import flags
+from topicfs._read import flags, isolation
 from topicfs._reader import Reader
 from topicfs._types import to_json
 
@@ -84,8 +84,9 @@ class TopicfsSource(DataSource):
         types = self._types or json.dumps(
             {one.name: to_json(one.type) for one in columns if one.name in ("key", "value")}
         )
-        own = {"size": self.options.get("size"), "committed": self._is_set("committed")}
-        planning = [*flags(own), *self._range, *self._selection()]
+        committed = self._is_set("committed") if "committed" in self.options else None
+        size = flags({"size": self.options.get("size")})
+        planning = [*size, *isolation(committed), *self._range, *self._selection()]
         reading = ["--format=arrow", *self._filter, *self._common, "--", self._source]
         return _Reader(planning, reading, types, columns)
 

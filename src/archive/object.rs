@@ -73,6 +73,8 @@ pub(super) struct Object {
     shown_name: OnceLock<String>,
     /// The next log of the partition.
     next: Mutex<Weak<Self>>,
+    /// Whether the bucket has sent bytes of the object to this process.
+    is_permitted: Mutex<bool>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,6 +152,7 @@ impl Object {
             state,
             shown_name: OnceLock::new(),
             next,
+            is_permitted: Mutex::new(false),
         })
     }
 
@@ -238,7 +241,10 @@ impl Object {
     /// Waits for a part. A part that has failed is dropped, so that a later read tries again.
     fn result<'a>(&self, part: &'a Arc<Part>) -> io::Result<&'a Entry> {
         let work = || {
-            let result = self.load(part).map_or_else(|| self.fetch(&part.range), Ok);
+            let result = match self.load(part) {
+                Some(saved) => self.check_permission().map(|()| saved),
+                None => self.fetch(&part.range),
+            };
             let mut state = self.state();
             state.fault = result.as_ref().err().map(ToString::to_string);
             result.inspect_err(|_| state.remove(part))
@@ -261,16 +267,28 @@ impl Object {
         sound
     }
 
+    /// An earlier process may have had other rights. So this one gets the object's cached bytes only after one from the bucket.
+    fn check_permission(&self) -> io::Result<()> {
+        // The threads that load the object's other parts wait for this answer.
+        let mut is_permitted = self.is_permitted.lock();
+        if !*is_permitted {
+            self.remote.bucket.read(&self.listed, self.span.start, &mut [0])?;
+            *is_permitted = true;
+        }
+        Ok(())
+    }
+
     fn fetch(&self, range: &Range<u64>) -> io::Result<Entry> {
         let len = usize::try_from(range.end - range.start).unwrap_or(0);
         let mut buffer = take_buffer(len);
         buffer.resize(buffer.len().max(len), 0);
         self.remote.bucket.read(&self.listed, range.start, &mut buffer[..len])?;
+        *self.is_permitted.lock() = true;
         let bytes = share_buffer(buffer, len);
-        if self.remote.cache.is_off() {
-            return self.remote.cache.set_aside(&bytes, 0);
+        if !self.remote.cache.is_lasting() {
+            return Ok(self.remote.cache.set_aside(&bytes, 0));
         }
-        self.remote.cache.save(&self.folder(), &name_in_cache(range, crc32c(&bytes)), &bytes)
+        Ok(self.remote.cache.save(&self.folder(), &name_in_cache(range, crc32c(&bytes)), &bytes))
     }
 
     /// Returns the part that has `position`, after queuing the parts that a scan will need next.

@@ -1,4 +1,4 @@
-//! Unpacks a compressed tar file into the cache, where later commands find it.
+//! Unpacks a compressed tar file into the cache. With `cache=on`, later commands find it there.
 //!
 //! The copy has holes in the place of zeros, since the indexes of active segments are mostly zeros. It gets its name
 //! only when it is whole and on the disk. So an interrupted command leaves nothing behind.

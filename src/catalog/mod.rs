@@ -208,8 +208,7 @@ impl Catalog {
     /// A catalog of any sources, each with a name for people.
     pub fn of(spec: &str, sources: Vec<(Arc<dyn Source>, Arc<Path>)>, limits: Limits) -> Self {
         let listings = Arc::new(Listings::default());
-        let share =
-            |(source, name)| Arc::new(SharedSource { source, name, listings: listings.clone(), limits });
+        let share = |(source, name)| SharedSource::new(source, name, listings.clone(), limits);
         Self {
             spec: spec.to_owned(),
             parts: Vec::new(),
@@ -422,6 +421,7 @@ impl Catalog {
         self.note_cluster_ids(lists, &mut tree.notes);
         let mut labels = Labels::default();
         for (index, (source, list)) in self.sources.iter().zip(lists).enumerate() {
+            *source.cut.lock() = tree.archive_gaps.first().cloned();
             for listed in &list.partitions {
                 let labelled = |label| {
                     let info = PartitionInfo { label, ..listed.clone() };

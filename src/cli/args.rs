@@ -265,7 +265,7 @@ pub(crate) struct TailArgs {
     pub source: String,
     #[arg(help = PATHS, required = true, allow_negative_numbers = true)]
     pub paths: Vec<String>,
-    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that select records, N counts records. With --from or --bookmark, the default is all. With -f and --key or --where, the default searches only the last 64 MiB [default: 10]
+    /// Print the last N records; +N prints all from the Nth on. In a file without records, N counts lines. With --from or --bookmark, the default is all. With -f and --key or --where, the default searches only the last 64 MiB [default: 10]
     #[arg(short = 'n', long, value_name = "[+]N", allow_negative_numbers = true)]
     pub lines: Option<Lines>,
     /// Print new lines as the files grow

@@ -10,7 +10,7 @@ use super::paths::{
 };
 use super::pretty::Look;
 use super::printer::FilePrinter;
-use super::status::FOUND_WRONG;
+use super::status::{FOUND_WRONG, after_reading};
 use super::stream::{Stream, print_whole};
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_read_once};
@@ -51,7 +51,7 @@ pub(crate) fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     }
     // Before the records, it would scroll out of sight.
     cat.hint.inspect(|hint| eprintln!("topicfs: {}", Printable(hint)));
-    Ok(cat.code)
+    Ok(after_reading(&fs, cat.code))
 }
 
 /// A command that prints whole files, one after the other.

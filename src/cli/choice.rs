@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::ViewName;
 use crate::jobs::bookmark::{Bookmark, Purpose};
-use crate::opened::options::{OnDamage, Options};
+use crate::opened::options::Options;
 use crate::query::condition::{Condition, MissingSchemas, Variable};
 use crate::reader::bounds::Bounds;
 use crate::view::formats::format::{Format, Formats};
@@ -88,7 +88,10 @@ impl PrintArgs {
             let template = Template::parse(text).with_context(|| format!("--format '{text}'"))?;
             Arc::make_mut(&mut config.options.formats).add(TYPED_FORMAT, template)?;
         }
-        self.format(&config.options.formats)?;
+        // Like the files of a mount, these formats show what is stored.
+        if self.format(&config.options.formats)?.is_some_and(Format::is_of_batches) {
+            config.options.topic.isolation.get_or_insert(Isolation::ReadUncommitted);
+        }
         Ok((source, config))
     }
 
@@ -148,11 +151,6 @@ impl PrintArgs {
 pub(super) fn read_committed(options: &mut Options) {
     let rules = options.topics.iter_mut().map(|rule| &mut rule.choices);
     rules.chain([&mut options.topic]).for_each(|choices| choices.isolation = Some(Isolation::ReadCommitted));
-}
-
-/// Makes `on_damage=error` the default, for output that a program reads.
-pub(super) fn fail_at_gaps(options: &mut Options) {
-    options.topic.on_damage.get_or_insert(OnDamage::Error);
 }
 
 /// Prints the failures of a filter and its hints, unless they were printed before. Returns whether it has judged all records.

@@ -71,7 +71,9 @@ pub(super) fn run(args: &DiffArgs, pairing: &Pairing, sources: &[Opened; 2]) -> 
         .collect::<BTreeSet<_>>()
         .iter()
         .for_each(|gap| eprintln!("topicfs: {gap}"));
-    Ok(ExitCode::from(if gaps.iter().any(Gap::is_fault) { COULD_NOT_RUN } else { code }))
+    // Two disks are compared by the partitions that they hold.
+    let is_fault = |gap: &Gap| gap.is_fault() && !gap.is_of_request();
+    Ok(ExitCode::from(if gaps.iter().any(is_fault) { COULD_NOT_RUN } else { code }))
 }
 
 /// Returns the gaps that lie in none of the partitions.

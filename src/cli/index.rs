@@ -123,7 +123,7 @@ fn fetched_bytes(fs: &Fs) -> u64 {
 
 fn measure_segment(fs: &Fs, partition: &Partition, segment: &Arc<Segment>) -> Result<(), FsError> {
     let Some(key) = partition.node.partition() else { return Ok(()) };
-    Ok(fs.view(key)?.measure_segment(segment, &fs.of_topic(&key.topic).formats_listed)?)
+    Ok(fs.view(key)?.measure_segment(segment, key.isolation, &fs.of_topic(&key.topic).formats_listed)?)
 }
 
 /// Measures the logs of a partition in the formats that listings show, and its largest timestamp.

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::args::{LsArgs, TopicFs};
 use super::output::Stdout;
 use super::paths::{existing_paths, open_for};
-use super::status::report_path_error;
+use super::status::{FOUND_WRONG, report_path_error};
 use crate::fs::attributes::Attributes;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -87,7 +87,16 @@ fn rows_of(
         rows.push(row(fs, ".", || Ok(directory.node.clone()), args)?);
         rows.push(row(fs, "..", || fs.resolve(parent), args)?);
     }
-    for entry in fs.list_sorted(&directory.node)? {
+    let warnings = &fs.views.shared.warnings;
+    let faults_before = warnings.passed_faults();
+    let entries = fs.list_sorted(&directory.node)?;
+    // A partition lists the same names, whatever its log has lost.
+    if warnings.passed_faults() > faults_before
+        && !matches!(directory.node, Node::Partition(_) | Node::All(_))
+    {
+        *code = ExitCode::from(FOUND_WRONG);
+    }
+    for entry in entries {
         let name = entry.name.to_string_lossy();
         if !name.starts_with('.') || args.all || args.almost_all {
             match row(fs, &name, || fs.child(&directory.node, &entry.name), args) {

@@ -76,6 +76,7 @@ mod diff_records;
 pub(crate) mod documents;
 pub(crate) mod dump;
 mod earlier_runs;
+mod escaping;
 mod grep;
 pub(crate) mod groups;
 mod habits;
@@ -150,6 +151,7 @@ pub fn main() -> ExitCode {
         Vec::from_iter(command.into_iter().chain(rest))
     };
     let result = result.unwrap_or_else(|error| Ok(usage::report(&error, &typed())));
+    output::finish();
     match (result, output::failure()) {
         (Ok(code), None) => code,
         (Err(error), None) => fail(&usage::with_advice(with_causes(&error), &typed())),

@@ -305,7 +305,8 @@ fn until_unmounted(mounted: Mounted, reporter: Reporter) -> anyhow::Result<ExitC
 
 fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>)> {
     sys::share_arenas(Crew::of_all_processors().threads);
-    let MountJob { source, mountpoint, config, team, log } = job;
+    let MountJob { source, mountpoint, mut config, team, log } = job;
+    config.options.stops_at_faults = true;
     let destination = log_destination(log.file, reporter);
     let hangup = match reporter {
         Reporter::Foreground => Hangup::Unmounts,
@@ -357,6 +358,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
     if let Some(line) = readers::line(&fs, &plan.path, access) {
         eprintln!("topicfs: {line}");
     }
+    name_known_faults(&fs);
     if let Some(error) = no_log {
         eprintln!(
             "topicfs: the mount keeps no log, unless you give --log-file FILE: {}",
@@ -364,6 +366,21 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
         );
     }
     Ok((mounted, fs))
+}
+
+/// Tells the user of the faults that opening the source has found. The mount's log would go unseen.
+fn name_known_faults(fs: &Fs) {
+    if fs.source.live().is_some() {
+        return;
+    }
+    let tree = fs.source.tree();
+    let faults = [tree.archive_gaps(), &tree.listing_gaps(&|_| true)].concat();
+    faults.iter().for_each(|gap| eprintln!("topicfs: {gap}"));
+    if !faults.is_empty() && fs.of_topic("").scope().stops_at_faults() {
+        eprintln!(
+            "topicfs: reads that may lack records will fail; PARTITION@salvaged/ has the valid records"
+        );
+    }
 }
 
 /// Mounts a file system and starts the threads that notify the kernel of changes. Programs that watch files

@@ -2,14 +2,16 @@
 //!
 //! [`io::stdout`] is not enough: it ignores `EBADF`, so a write to a read-only descriptor would seem to succeed.
 
-use std::io::{self, Write};
-use std::sync::OnceLock;
+use std::io::{self, IsTerminal as _, Write};
+use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fdatasync, fstat};
 use rustix::io::{Errno, ioctl_fionread, retry_on_intr};
 
+use super::escaping::Escaping;
 use super::terminal::{self, Channel};
 use crate::mount::sys;
 
@@ -21,12 +23,32 @@ const OWN_END_TIME: Duration = Duration::from_millis(250);
 const WIDE_PIPE_BYTES: usize = 1 << 20;
 
 static FAILURE: OnceLock<Errno> = OnceLock::new();
+/// `None` unless standard output is a terminal.
+static ESCAPING: LazyLock<Option<Mutex<Escaping>>> =
+    LazyLock::new(|| io::stdout().is_terminal().then(|| Mutex::new(Escaping::new())));
 
 /// Writes without a buffer. Commands write large pieces, or lines that their readers want at once.
+///
+/// A producer chooses the bytes of a record, so a terminal gets all output escaped. Pipes and files get the exact bytes.
 #[derive(Debug)]
 pub(super) struct Stdout;
 
 impl Write for Stdout {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match &*ESCAPING {
+            Some(escaping) => Unescaped.write_all(&escaping.lock().escape(bytes)).map(|()| bytes.len()),
+            None => Unescaped.write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+struct Unescaped;
+
+impl Write for Unescaped {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         terminal::write(Channel::Stdout, bytes, |bytes| {
             rustix::io::write(io::stdout(), bytes).map_err(|errno| {
@@ -55,6 +77,18 @@ impl Write for Stderr {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+/// Empties the terminal, for a report that replaces the one before it.
+pub(super) fn clear_screen() {
+    let _ = Unescaped.write_all(b"\x1b[H\x1b[2J");
+}
+
+/// Shows the last bytes on a terminal, if they have waited for the rest of a character.
+pub(super) fn finish() {
+    if let Some(escaping) = &*ESCAPING {
+        let _ = Unescaped.write_all(&escaping.lock().finish());
     }
 }
 

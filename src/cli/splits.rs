@@ -4,7 +4,6 @@ use std::io::{BufWriter, Write as _};
 use std::process::ExitCode;
 
 use super::args::SplitsArgs;
-use super::choice::fail_at_gaps;
 use super::output::Stdout;
 use super::paths::open_for;
 use super::status::FOUND_WRONG;
@@ -12,7 +11,7 @@ use crate::jobs::splits::{self, Request, Split};
 
 pub(super) fn run(args: &SplitsArgs) -> anyhow::Result<ExitCode> {
     let (source, mut config) = args.options.load_for(&args.source)?;
-    fail_at_gaps(&mut config.options);
+    config.options.stops_at_faults = true;
     args.range.set_isolation(&mut config.options);
     let bounds = args.range.bounds(&config.options, args.topics.first().map_or("", |name| name))?;
     let fs = open_for(&source, &config, &args.topics)?;

@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 
 use super::args::{PrintArgs, ProgramArgs};
 use super::arrow;
-use super::choice::{fail_at_gaps, read_committed, report_filter, watch_filter};
+use super::choice::{read_committed, report_filter, watch_filter};
 use super::output::{self, Stdout};
 use super::paths::{Followed, file_to_stream, open_for, paths_to_print};
 use super::pretty::Look;
 use super::printer::FilePrinter;
-use super::status::FOUND_WRONG;
+use super::status::{FOUND_WRONG, after_reading};
 use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::fs::mounted::Fs;
@@ -29,9 +29,12 @@ use crate::mount::sys;
 use crate::query::columns::Types;
 use crate::reader::bounds::Bounds;
 use crate::units::printable::Printable;
+use crate::view::scope::Isolation;
 
 pub(super) struct Stream<'a> {
     pub(super) source: &'a str,
+    /// The source, if the caller has opened it.
+    pub(super) opened: Option<Arc<Fs>>,
     pub(super) paths: Vec<&'a String>,
     pub(super) print: &'a PrintArgs,
     pub(super) program: &'a ProgramArgs,
@@ -53,6 +56,7 @@ impl<'a> Stream<'a> {
     ) -> Self {
         Self {
             source,
+            opened: None,
             paths,
             print,
             program,
@@ -75,7 +79,7 @@ impl<'a> Stream<'a> {
         let split = self.program.split.as_deref().map(|text| Split::parse(&text_or_file(text)?));
         let split = split.transpose().context("--split")?;
         if types.is_some() || split.is_some() {
-            fail_at_gaps(&mut config.options);
+            config.options.stops_at_faults = true;
         }
         sys::keep_large_buffers();
         let (fs, bounds) = self.open(config, split.as_ref())?;
@@ -128,7 +132,10 @@ impl<'a> Stream<'a> {
             None if self.only_counts => print_count(&fs, &request)?,
             None => self.print_text(&fs, &all_files, &request, bookmark)?,
         };
-        Ok(if is_whole || code != ExitCode::SUCCESS { code } else { ExitCode::from(FOUND_WRONG) })
+        Ok(after_reading(
+            &fs,
+            if is_whole || code != ExitCode::SUCCESS { code } else { ExitCode::from(FOUND_WRONG) },
+        ))
     }
 
     /// Returns the types that the user has chosen; `None` unless the output is Arrow.
@@ -149,11 +156,14 @@ impl<'a> Stream<'a> {
                 .choice
                 .range
                 .bounds(&config.options, self.paths.first().map_or("", |path| path))?;
-            let fs = open_for(self.source, &config, self.paths.iter().copied())?;
+            let open = || open_for(self.source, &config, self.paths.iter().copied());
+            let fs = self.opened.clone().map_or_else(open, Ok)?;
             return Ok((fs.clone(), bounds.with_groups(&fs.opened)?));
         };
         if split.committed {
             read_committed(&mut config.options);
+        } else {
+            config.options.topic.isolation.get_or_insert(Isolation::ReadUncommitted);
         }
         let bounds = Bounds::parse([split.from, split.to].map(|end| Some(end.to_string())), &config.options)?;
         Ok((Arc::new(Fs::showing(split.open(self.source, &config)?, String::new())), bounds))

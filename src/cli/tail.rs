@@ -1,6 +1,7 @@
-//! `topicfs tail`: prints the last lines of files without a mount.
+//! `topicfs tail`: prints the last records of files without a mount. Of a file without records, it prints the last lines.
 
 use std::io::{IsTerminal, Write};
+use std::ops::Range;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -10,14 +11,16 @@ use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs};
 use super::output::{self, Stdout};
 use super::paths::{
     Followed, Operands, file_in_format, file_to_print, open_for, paths_to_print, report_invalid_path,
+    stands_for_log,
 };
 use super::pretty::{Look, Output};
-use super::status::report_path_error;
+use super::status::{after_reading, report_path_error};
 use super::stream::Stream;
 use crate::fs::error::FsError;
 use crate::fs::gaps::Moment;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
+use crate::fs::names::records::LastRecords;
 use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::follow::FollowRead;
 use crate::fs::open_files::handles::Content;
@@ -26,7 +29,7 @@ use crate::jobs::stream::Start;
 use crate::log::retry::{Attempts, retry_if_overtaken};
 use crate::threads::progress;
 use crate::units::printable::Printable;
-use crate::view::formats::format::{Encodable, Format};
+use crate::view::formats::format::Format;
 use crate::view::scope::Effort;
 
 /// The help of `-n` names this number too.
@@ -51,66 +54,90 @@ pub(crate) fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     // Each record of `--pretty` names its partition.
     let has_titles = !args.quiet && !print.pretty;
     let (source, config) = print.load(options, source)?;
+    let program = &ProgramArgs::default();
+    let start = start_of(args, lines, typed_lines.is_some());
+    let stream = Stream {
+        start,
+        follows: args.follow,
+        has_titles,
+        ..Stream::new(&source, paths.clone(), print, program)
+    };
     // Only these two formats have exactly one line for each record.
-    if print.narrows()
-        || !matches!(print.format(&config.options.formats)?, None | Some(Format::Jsonl | Format::Tsv))
-    {
+    let format = print.format(&config.options.formats)?;
+    if print.narrows() || !matches!(format, None | Some(Format::Jsonl | Format::Tsv)) {
         ensure!(
             args.follow || print.bookmark.is_none(),
             "tail takes --bookmark only with -f; cat prints all new records and ends"
         );
-        // If a filter rarely matches, the search for earlier records could read the whole topic before following begins.
-        let is_filtered = print.choice.key.is_some() || !print.choice.filters.is_empty();
-        let is_nearby = args.follow && is_filtered && typed_lines.is_none();
-        let start = match lines {
-            Lines::Last(count) if is_nearby => Start::LastNearby(count),
-            Lines::Last(count) => Start::Last(count),
-            Lines::From(first) => Start::After(first.saturating_sub(1)),
-        };
-        let program = &ProgramArgs::default();
-        return Stream {
-            start,
-            follows: args.follow,
-            has_titles,
-            ..Stream::new(&source, paths, print, program)
-        }
-        .run(config);
+        return stream.run(config);
     }
     let fs = open_for(&source, &config, paths.iter().copied())?;
-    let (look, mut code, mut found) = (Look::of(print), ExitCode::SUCCESS, Vec::new());
+    let (mut code, mut found) = (ExitCode::SUCCESS, Vec::new());
     for pattern in &paths {
         found.extend(paths_to_print(&fs, pattern, &mut code));
     }
+    let has_records = |one: &ExistingPath| stands_for_log(&one.node) || one.node.format().is_some();
+    let needs_stream = format.is_none() && found.iter().any(|one| needs_stream(&one.node, lines));
+    if needs_stream && code == ExitCode::SUCCESS && found.iter().all(has_records) {
+        return Stream { opened: Some(fs), ..stream }.run(config);
+    }
+    print_files(&fs, args, (&paths, &found), lines, code)
+}
+
+fn start_of(args: &TailArgs, lines: Lines, is_typed: bool) -> Start {
+    // If a filter rarely matches, the search for earlier records could read the whole topic before following begins.
+    let is_filtered = args.print.choice.key.is_some() || !args.print.choice.filters.is_empty();
+    match lines {
+        Lines::Last(count) if args.follow && is_filtered && !is_typed => Start::LastNearby(count),
+        Lines::Last(count) => Start::Last(count),
+        Lines::From(first) => Start::After(first.saturating_sub(1)),
+    }
+}
+
+/// Whether only a stream can count the records of a file, since they may have several lines.
+fn needs_stream(node: &Node, lines: Lines) -> bool {
+    let format = if stands_for_log(node) { Some(Format::Text) } else { node.format() };
+    match (format, lines) {
+        (None | Some(Format::Jsonl | Format::Tsv), _) | (_, Lines::Last(0) | Lines::From(0 | 1)) => false,
+        (Some(Format::Text), Lines::Last(_)) if stands_for_log(node) || node.is_log() => false,
+        _ => node.follow_start().is_none(),
+    }
+}
+
+/// Prints the files that the patterns have found. `code` is the exit code so far.
+fn print_files(
+    fs: &Fs,
+    args: &TailArgs,
+    (paths, found): (&[&String], &[ExistingPath]),
+    lines: Lines,
+    mut code: ExitCode,
+) -> anyhow::Result<ExitCode> {
+    let print = &args.print;
+    let (look, has_titles) = (Look::of(print), !args.quiet);
     let (mut followed, mut hint) = (Vec::new(), None);
     let titled = found.len() > 1 && has_titles;
     for (index, found) in found.iter().enumerate() {
-        let Some((file, opened)) = open_last_lines(&fs, found, print, &mut code, lines) else { continue };
+        let Some((file, opened)) = open_last_lines(fs, found, args, &mut code, lines) else { continue };
         if titled {
             writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
         let (shown, mut opened) = match opened {
             Ok((node, opened)) => (ExistingPath { node, ..file }, opened),
             Err(error) => {
-                code = report_invalid_path(&fs, &file.path, &error);
+                code = report_invalid_path(fs, &file.path, &error);
                 continue;
             }
         };
-        let has_earlier_lines = opened.end > 0;
         let check = |moment| fs.check_gaps(&shown.node, moment).map_err(ReadError::Fs);
-        match check(Moment::Start)
-            .and_then(|()| opened.print_new(&fs, None))
-            .and_then(|()| check(Moment::End))
+        match check(Moment::Start).and_then(|()| opened.print_new(fs, None)).and_then(|()| check(Moment::End))
         {
             Ok(()) => {
                 // Only one file is checked, since each may cost a round trip.
                 if followed.is_empty() && std::io::stdout().is_terminal() {
-                    hint = look.schema_hint(&fs, &shown);
-                }
-                if has_earlier_lines && hint.is_none() {
-                    hint = lines_hint(&fs, &shown, lines);
+                    hint = look.schema_hint(fs, &shown);
                 }
                 if args.follow {
-                    opened.follow_on(&fs);
+                    opened.follow_on(fs);
                 }
                 followed.push(opened);
             }
@@ -123,10 +150,10 @@ pub(crate) fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     if args.follow && !followed.is_empty() {
         progress::end_all();
         output::end_with_reader()?;
-        follow(&fs, followed, Followed::new(&paths, &found), print, has_titles)?;
+        follow(fs, followed, Followed::new(paths, found), print, has_titles)?;
         code = ExitCode::FAILURE;
     }
-    Ok(code)
+    Ok(after_reading(fs, code))
 }
 
 /// The node that has the requested lines of a file, and the file, open at the first of them.
@@ -138,10 +165,11 @@ type LastLines<'a> = (Node, OpenFile<'a>);
 fn open_last_lines<'a>(
     fs: &'a Fs,
     found: &ExistingPath,
-    print: &PrintArgs,
+    args: &TailArgs,
     code: &mut ExitCode,
     lines: Lines,
 ) -> Option<(ExistingPath, Result<LastLines<'a>, FsError>)> {
+    let print = &args.print;
     let mut attempts = Attempts::default();
     let mut found = found.clone();
     loop {
@@ -150,9 +178,17 @@ fn open_last_lines<'a>(
             Lines::Last(_) => file_in_format(fs, &found, print, code)?,
             Lines::From(_) => file_to_print(fs, &found, print, code)?,
         };
-        let opened = last_records(fs, &found, &file, lines).and_then(|node| {
-            let (content, start) = open_at_lines(fs, &node, lines)?;
-            Ok((node, OpenFile::new(fs, print, file.clone(), content, start).with_first_bytes(fs)?))
+        let opened = last_records(fs, &found, &file, lines, args).and_then(|tail| {
+            // Such a file has only the wanted records.
+            let lines = if tail.is_some() && lines != Lines::Last(0) { Lines::Last(u64::MAX) } else { lines };
+            let node = tail.unwrap_or_else(|| file.node.clone());
+            let (content, Range { start, end }) = open_at_lines(fs, &node, lines)?;
+            let limit = if args.follow || node.follow_start().is_some() { u64::MAX } else { end };
+            Ok((
+                node,
+                OpenFile { limit, ..OpenFile::new(fs, print, file.clone(), content, start) }
+                    .with_first_bytes(fs)?,
+            ))
         });
         let error = match opened {
             // `-n +N` asks for the first records too, so their loss is an error.
@@ -172,6 +208,8 @@ struct OpenFile<'a> {
     file: ExistingPath,
     content: Content,
     end: u64,
+    /// Bytes from this position on were appended after the lines were counted.
+    limit: u64,
     /// Bytes from `end` on that are already read.
     unprinted: Vec<u8>,
     out: Output<'a>,
@@ -179,7 +217,7 @@ struct OpenFile<'a> {
 
 impl<'a> OpenFile<'a> {
     fn new(fs: &'a Fs, print: &PrintArgs, file: ExistingPath, content: Content, end: u64) -> Self {
-        Self { out: print.output(&fs.opened), file, content, end, unprinted: Vec::new() }
+        Self { out: print.output(&fs.opened), file, content, end, limit: u64::MAX, unprinted: Vec::new() }
     }
 
     /// Fails only if the file is outdated. The next read meets any other error again.
@@ -200,6 +238,7 @@ impl<'a> OpenFile<'a> {
             if piece.is_empty() {
                 self.read_new(fs, &mut piece)?;
             }
+            piece.truncate(usize::try_from(self.limit.saturating_sub(self.end)).unwrap_or(usize::MAX));
             if piece.is_empty() {
                 return Ok(());
             }
@@ -290,72 +329,30 @@ fn follow<'a>(
     Ok(())
 }
 
-/// Returns a file that ends like `file`, and begins shortly before the requested lines. `found` is what the user has named.
+/// Returns a file with the requested records, if `file` is a log. `found` is what the user has named.
 ///
-/// Timestamps may be out of order, so the exact last lines of a merged log need a merge of the whole topic. We only do that if the
+/// Timestamps may be out of order, so the exact last records of a merged log need a merge of the whole topic. We only do that if the
 /// user names `log` of a local source. A topic's name, and a cluster's merged log, give the records of `tail-N` instead.
-fn last_records(fs: &Fs, found: &ExistingPath, file: &ExistingPath, lines: Lines) -> Result<Node, FsError> {
-    let tail = match (lines, &file.node) {
-        (Lines::From(_), _) => None,
-        (Lines::Last(count), Node::OfAll(..)) if found.node.is_dir() || fs.source.read_cost().is_far() => {
-            fs.with_last_records(&file.node, count)?
-        }
-        (Lines::Last(count), node) => fs.with_last_lines(node, count)?,
-    };
-    Ok(tail.unwrap_or_else(|| file.node.clone()))
+fn last_records(
+    fs: &Fs,
+    found: &ExistingPath,
+    file: &ExistingPath,
+    lines: Lines,
+    args: &TailArgs,
+) -> Result<Option<Node>, FsError> {
+    let Lines::Last(count) = lines else { return Ok(None) };
+    let merges_all = !found.node.is_dir() && !fs.source.read_cost().is_far();
+    fs.with_last_records(&file.node, LastRecords { count, grows: args.follow, merges_all })
 }
 
-/// Says how to get whole records, if one of the counted values has several lines. `.tsv` shows that, with one line for each record.
-fn lines_hint(fs: &Fs, file: &ExistingPath, lines: Lines) -> Option<String> {
-    let format = file.node.format().filter(|_| !matches!(lines, Lines::Last(0)))?;
-    let hint = |cause: &str| {
-        let extension = fs.formats().extension(format);
-        Some(format!(
-            "{}: {cause}, and -n counts lines; with --format {extension} it counts records",
-            file.path
-        ))
-    };
-    let table = match format {
-        Format::Log => return hint("the file has batches"),
-        Format::Text | Format::Csv | Format::Template(_) => file.node.in_format(Format::Tsv)?,
-        Format::Decoded(Encodable::Text | Encodable::Csv) => file.node.in_format(Format::Tsv.decoded())?,
-        _ => return None,
-    };
-    let ((content, mut position), mut rows_left) = match lines {
-        Lines::From(first) => (open_at_lines(fs, &table, Lines::From(1)).ok()?, first.saturating_sub(1)),
-        Lines::Last(count) => {
-            let shorter = fs
-                .with_last_records(&table, count)
-                .ok()?
-                .or_else(|| fs.with_last_lines(&table, count).ok()?);
-            (open_at_lines(fs, &shorter.unwrap_or(table), lines).ok()?, count)
-        }
-    };
-    let mut rows = Vec::new();
-    while rows_left > 0 {
-        let begun = rows.len();
-        fs.read_content(&content, position, PIECE, &mut rows).ok().filter(|()| rows.len() > begun)?;
-        position += (rows.len() - begun) as u64;
-        let whole = memchr::memrchr(b'\n', &rows).map_or(0, |last| last + 1);
-        for row in rows.drain(..whole).as_slice().split_inclusive(|byte| *byte == b'\n') {
-            let value = String::from_utf8_lossy(row.rsplit(|byte| *byte == b'\t').next()?);
-            if rows_left > 0 && value.split(r"\\").any(|part| part.contains(r"\n")) {
-                return hint("values have several lines");
-            }
-            rows_left = rows_left.saturating_sub(1);
-        }
-    }
-    None
-}
-
-/// Opens a file and finds the position at which the requested lines begin.
-fn open_at_lines(fs: &Fs, node: &Node, lines: Lines) -> Result<(Content, u64), FsError> {
+/// Opens a file and finds the positions of the requested lines.
+fn open_at_lines(fs: &Fs, node: &Node, lines: Lines) -> Result<(Content, Range<u64>), FsError> {
     let lines = match lines {
         Lines::Last(lines) => lines,
         Lines::From(line) => {
             let content = fs.content(0, node)?;
             let start = line_start(fs, &content, line)?;
-            return Ok((content, start));
+            return Ok((content, start..u64::MAX));
         }
     };
     let content = fs.content(0, node)?;
@@ -367,8 +364,10 @@ fn open_at_lines(fs: &Fs, node: &Node, lines: Lines) -> Result<(Content, u64), F
             None => fs.attributes(0, node, Effort::All)?.size,
         },
     };
-    if lines == 0 {
-        return Ok((content, size));
+    match lines {
+        0 => return Ok((content, size..size)),
+        u64::MAX => return Ok((content, 0..size)),
+        _ => {}
     }
     // The file ends with a newline, which must not be counted as the start of another line.
     let (mut end, mut left) = (size, lines.saturating_add(1));
@@ -383,12 +382,12 @@ fn open_at_lines(fs: &Fs, node: &Node, lines: Lines) -> Result<(Content, u64), F
         for at in memchr::memrchr_iter(b'\n', &piece) {
             left = left.saturating_sub(1);
             if left == 0 {
-                return Ok((content, start + at as u64 + 1));
+                return Ok((content, start + at as u64 + 1..size));
             }
         }
         end = start;
     }
-    Ok((content, 0))
+    Ok((content, 0..size))
 }
 
 /// The position at which a line begins. Lines are counted from 1. If there are fewer lines, this is the end

@@ -12,6 +12,7 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, BrokerId, MetadataResponse, RequestHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes, decode_request_header_from_buffer};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Kafka's `socket.request.max.bytes`. The start of a TLS handshake reads as a larger size, so a broker closes the connection.
 const MAX_REQUEST_BYTES: u32 = 100 * 1024 * 1024;
@@ -41,9 +42,16 @@ pub(crate) struct Received {
     pub(crate) connection: usize,
     /// The broker's own port.
     pub(crate) port: i32,
+    stream: Arc<TcpStream>,
 }
 
 impl Received {
+    /// Whether the client has closed the connection meanwhile.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        let mut hang_up = [PollFd::new(&self.stream, PollFlags::RDHUP)];
+        poll(&mut hang_up, Some(&Timespec::default())) == Ok(1)
+    }
+
     pub(crate) fn decode<T: Decodable>(&self) -> T {
         T::decode(&mut self.body.clone(), self.version).unwrap()
     }
@@ -74,7 +82,7 @@ impl FakeBroker {
         std::thread::spawn(move || {
             for (connection, stream) in listener.incoming().enumerate() {
                 let (answer, seen) = (Arc::clone(&answer), Arc::clone(&seen));
-                std::thread::spawn(move || serve(&stream.unwrap(), connection, &*answer, &seen));
+                std::thread::spawn(move || serve(&Arc::new(stream.unwrap()), connection, &*answer, &seen));
             }
         });
         Self { address, received }
@@ -93,11 +101,12 @@ impl FakeBroker {
 
 /// Answers requests until the client closes the connection.
 fn serve(
-    mut stream: &TcpStream,
+    shared: &Arc<TcpStream>,
     connection: usize,
     answer: &dyn Fn(&Received) -> Reply,
     seen: &Mutex<Vec<ApiKey>>,
 ) {
+    let mut stream = &**shared;
     let port = stream.local_addr().unwrap().port().into();
     // As in Kafka. Otherwise the second of two answers would wait for the acknowledgement of the first.
     stream.set_nodelay(true).unwrap();
@@ -116,7 +125,8 @@ fn serve(
             seen.push(api);
             seen.iter().filter(|one| **one == api).count() - 1
         };
-        let request = Received { api, version: header.request_api_version, body, earlier, connection, port };
+        let version = header.request_api_version;
+        let request = Received { api, version, body, earlier, connection, port, stream: shared.clone() };
         let framed = |body: &[u8]| {
             let tags: &[u8] = if api.response_header_version(request.version) > 0 { &[0] } else { &[] };
             let len = u32::try_from(4 + tags.len() + body.len()).unwrap();
@@ -131,7 +141,7 @@ fn serve(
             }
             Reply::Slowly(body, time) => {
                 let frame = framed(&body);
-                for byte in frame.chunks(1) {
+                for byte in frame.chunks(1).take_while(|_| !request.is_abandoned()) {
                     drop(stream.write_all(byte));
                     std::thread::sleep(time / u32::try_from(frame.len()).unwrap());
                 }

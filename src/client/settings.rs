@@ -37,8 +37,8 @@ pub struct Settings {
     pub(crate) max_request_bytes: Option<usize>,
     /// Whether batches are written with a producer id.
     pub(crate) is_idempotent: bool,
-    /// Whether `isolation.level` is `read_committed`.
-    pub(crate) reads_committed: bool,
+    /// Whether `isolation.level` is `read_committed`; `None` if it is not set.
+    pub(crate) reads_committed: Option<bool>,
     pub(crate) route: Route,
 }
 
@@ -141,7 +141,7 @@ impl Settings {
             max_idle: DEFAULT_MAX_IDLE,
             max_request_bytes: None,
             is_idempotent: true,
-            reads_committed: false,
+            reads_committed: None,
             route: Route::default(),
         })
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::describe_producers_response::ProducerState;
 use kafka_protocol::messages::{
     DescribeProducersRequest, DescribeTransactionsRequest, ListTransactionsRequest,
     describe_transactions_response, list_transactions_response,
@@ -116,6 +117,31 @@ impl Cluster {
 
     /// Returns those of the partitions whose leaders say that no transaction is open, with one request to each leader.
     pub(crate) fn without_transactions(&self, partitions: &[&TopicPartition]) -> HashSet<TopicPartition> {
+        self.with_producers(partitions, |producers| {
+            producers.iter().all(|one| one.current_txn_start_offset < 0)
+        })
+    }
+
+    /// Returns those of the partitions whose leaders remember a producer that has ended a transaction.
+    pub(crate) fn with_markers(&self, partitions: &[&TopicPartition]) -> HashSet<TopicPartition> {
+        self.with_producers(partitions, |producers| producers.iter().any(|one| one.coordinator_epoch >= 0))
+    }
+
+    /// Returns those of the partitions with an open transaction whose last batch is older than `time`.
+    pub(crate) fn with_idle_transactions(
+        &self,
+        partitions: &[&TopicPartition],
+        time: Timestamp,
+    ) -> HashSet<TopicPartition> {
+        let is_idle = |one: &ProducerState| one.current_txn_start_offset >= 0 && one.last_timestamp < time.0;
+        self.with_producers(partitions, |producers| producers.iter().any(is_idle))
+    }
+
+    fn with_producers(
+        &self,
+        partitions: &[&TopicPartition],
+        is_chosen: impl Fn(&[ProducerState]) -> bool + Sync,
+    ) -> HashSet<TopicPartition> {
         let answers = self.each_broker("DescribeProducers", |attempt, broker| {
             let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
             for one in partitions.iter().filter(|one| attempt.leader(one).is_ok_and(|(_, id)| id == broker)) {
@@ -126,17 +152,16 @@ impl Cluster {
             }
             let topics = topics.into_iter().map(|(name, numbers)| topic_request(name, numbers));
             let request = DescribeProducersRequest::default().with_topics(topics.collect());
-            let mut decided = Vec::new();
+            let mut chosen = Vec::new();
             for topic in self.ask(attempt, broker, &request)?.topics {
                 let numbers = topic.partitions.iter().filter_map(|one| {
-                    let is_open = one.active_producers.iter().any(|one| one.current_txn_start_offset >= 0);
-                    (one.error_code == 0 && !is_open).then_some(one.partition_index)
+                    (one.error_code == 0 && is_chosen(&one.active_producers)).then_some(one.partition_index)
                 });
-                decided.extend(
+                chosen.extend(
                     numbers.map(|partition| TopicPartition { topic: topic.name.to_string(), partition }),
                 );
             }
-            Ok(decided)
+            Ok(chosen)
         });
         answers.into_iter().flat_map(|answers| answers.found).collect()
     }

@@ -15,6 +15,7 @@ use crate::opened::options::{
     ByTime, Cache, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Partitioner,
     Passthrough, TimestampType, UpTo,
 };
+use crate::view::formats::csv::Guard;
 use crate::view::formats::encoding::Encoding;
 
 /// An option that is stored in a `T`.
@@ -74,8 +75,12 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("isolation", "which records of transactions are shown", choice!(Isolation, isolation)),
     key("up_to", "where a partition ends", choice!(UpTo, up_to)),
     key("from", "where a partition starts; first-segment shows deleted records too", choice!(From, from)),
-    key("on_damage", "skip corrupt or lost records, or fail on them", choice!(OnDamage, on_damage)),
-    key("by_time", "exact reads more to find records that are out of order", choice!(ByTime, by_time)),
+    key(
+        "on_damage",
+        "fail after corrupt or lost records, skip them, or stop at them",
+        choice!(OnDamage, on_damage),
+    ),
+    key("by_time", "how far to search beyond a time range for late records", choice!(ByTime, by_time)),
     key("tail_records", "the number of records in the file `tail`", of_topic!(Count, tail_records)),
     key(
         "formats_listed",
@@ -113,8 +118,19 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("timezone", "for by-time/, --from, .json and .csv; local: this machine's", of_topic!(Zone, timezone)),
     key(
         "csv_formulas_as_text",
-        "in .csv, put ' before values that a spreadsheet would run",
-        of_topic!(Flag, csv_formulas_as_text),
+        "in .csv, put ' also before +49 170 and @bob; =false: nowhere",
+        Kind::OptionalFlag(
+            |choices| {
+                choices.csv_guard.filter(|guard| *guard != Guard::Harmful).map(|guard| guard == Guard::All)
+            },
+            |choices, flag| {
+                choices.csv_guard = Some(match flag {
+                    None => Guard::Harmful,
+                    Some(true) => Guard::All,
+                    Some(false) => Guard::Off,
+                });
+            },
+        ),
     ),
     key("by_key.listed", "`ls by-key` lists the keys that have a value", of_topic!(Flag, by_key_listed)),
     key(
@@ -215,7 +231,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "cache",
-        "whether fetched records and file sizes are cached on disk",
+        "what stays on disk: sizes and indexes, records too, or nothing",
         Kind::Choice(
             Cache::NAMES,
             |config| Some(config.options.cache.mode.name()),

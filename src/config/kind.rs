@@ -24,6 +24,8 @@ type Set<T, V> = fn(&mut T, V);
 /// A kind of value, with the functions that get and set it in a `T`.
 pub(super) enum Kind<T> {
     Flag(Get<T, bool>, Set<T, bool>),
+    /// Like `Flag`; without a value it has a third meaning.
+    OptionalFlag(Get<T, bool>, Set<T, Option<bool>>),
     /// A whole number from 1.
     Count(Get<T, u64>, Set<T, u64>),
     /// A whole number within a range.
@@ -93,7 +95,7 @@ impl<T> Kind<T> {
     /// The part after the option's name in the help text, such as `=SIZE`.
     pub(super) fn syntax(&self) -> String {
         match self {
-            Self::Flag(..) => String::new(),
+            Self::Flag(..) | Self::OptionalFlag(..) => String::new(),
             Self::Count(..) | Self::Integer(..) => "=N".to_owned(),
             Self::Milliseconds(..) | Self::MillisecondsOrNever(..) => "=MS".to_owned(),
             Self::Ratio(..) => "=RATIO".to_owned(),
@@ -123,7 +125,7 @@ impl<T> Kind<T> {
 
     /// Whether `syntax` shows the default, so that the help text needn't repeat it.
     pub(super) const fn syntax_shows_default(&self) -> bool {
-        matches!(self, Self::Flag(..) | Self::Choice(..))
+        matches!(self, Self::Flag(..) | Self::OptionalFlag(..) | Self::Choice(..))
     }
 
     /// Parses `value` and sets it in `place`. `formats` are the available record formats.
@@ -140,6 +142,7 @@ impl<T> Kind<T> {
     fn try_assign(&self, place: &mut T, value: &Value, formats: &Formats) -> Option<()> {
         match self {
             Self::Flag(_, set) => set(place, value.flag()?),
+            Self::OptionalFlag(_, set) => set(place, optional(value, Value::flag)?),
             Self::Count(_, set) => set(place, value.count().filter(|count| *count > 0)?),
             Self::Integer(range, _, set) => {
                 set(place, value.integer().filter(|number| range.contains(number))?);
@@ -174,7 +177,7 @@ impl<T> Kind<T> {
     /// The error message for an invalid `value`.
     fn expected(&self, value: &Value, formats: &Formats) -> String {
         let what = match self {
-            Self::Flag(..) => "`true` or `false`".to_owned(),
+            Self::Flag(..) | Self::OptionalFlag(..) => "`true` or `false`".to_owned(),
             Self::Count(..) => "a whole number from 1, such as 1000".to_owned(),
             Self::Integer(range, ..) => format!("a whole number from {} to {}", range.start(), range.end()),
             Self::Milliseconds(..) => {
@@ -211,7 +214,7 @@ impl<T> Kind<T> {
     /// Formats the value in `place` as YAML; null if it is not set.
     pub(super) fn yaml(&self, place: &T) -> serde_yaml::Value {
         let value: Option<serde_yaml::Value> = match self {
-            Self::Flag(get, _) => get(place).map(Into::into),
+            Self::Flag(get, _) | Self::OptionalFlag(get, _) => get(place).map(Into::into),
             Self::Count(get, _) | Self::Milliseconds(get, _) => get(place).map(Into::into),
             Self::Integer(_, get, _) | Self::MillisecondsOrNever(get, _) => get(place).map(Into::into),
             Self::Ratio(get, _) => get(place).map(|ratio| ratio.to_string().into()),

@@ -24,12 +24,12 @@ fn words_of(caller: WrittenBy, options: &str) -> Result<Config, String> {
 #[test]
 fn a_file_sets_every_kind_of_option() {
     let config = read(
-        "isolation: read_committed\nup_to: high-watermark\nfrom: first-segment\non_damage: error\n\
+        "isolation: read_uncommitted\nup_to: high-watermark\nfrom: first-segment\non_damage: error\n\
          tail_records: 50\nformats_listed: [jsonl, tsv]\nvalue: json\nmeasure_wait: 500ms\n\
          max_batch_bytes: 64MiB\ncache_dir: /tmp/c\ncache_limit: 1048576\nmax_read_rate: 50MiB\nallow_other: true\n",
     )
     .unwrap();
-    assert_eq!(config.options.of_topic("x").isolation, Isolation::ReadCommitted);
+    assert_eq!(config.options.of_topic("x").isolation, Isolation::ReadUncommitted);
     assert_eq!(config.options.of_topic("x").up_to, UpTo::HighWatermark);
     assert_eq!(config.options.of_topic("x").from, From::FirstSegment);
     assert_eq!(config.options.of_topic("x").on_damage, OnDamage::Error);
@@ -61,7 +61,7 @@ fn errors_of_a_file_say_where_and_what_was_expected() {
         ("colour: red\n", "t.yaml:1:1: unknown key `colour`"),
         (
             "isolation: read_comitted\n",
-            "t.yaml:1:12: isolation: expected `read_uncommitted` or `read_committed`, not `read_comitted`, \
+            "t.yaml:1:12: isolation: expected `read_committed` or `read_uncommitted`, not `read_comitted`, \
              did you mean `read_committed`?",
         ),
         ("from: 7\n", "t.yaml:1:7: from: expected `log-start` or `first-segment`, not `7`"),
@@ -98,7 +98,7 @@ fn errors_of_a_file_say_where_and_what_was_expected() {
         ),
         (
             "isolation:\n  level: read_committed\n",
-            "t.yaml:2:3: isolation: expected `read_uncommitted` or `read_committed`, not a mapping",
+            "t.yaml:2:3: isolation: expected `read_committed` or `read_uncommitted`, not a mapping",
         ),
         ("from: log-start\nfrom: log-start\n", "t.yaml:2:1: `from` is set twice"),
         ("- isolation\n", "t.yaml:1:1: expected lines of `option: value`"),
@@ -119,9 +119,9 @@ fn errors_of_malformed_yaml_have_a_position() {
 #[test]
 fn options_of_the_command_line_are_set() {
     let config =
-        words("isolation=read_committed,value=json,tail_records=5,formats_listed=txt:tsv,nonempty=false");
+        words("isolation=read_uncommitted,value=json,tail_records=5,formats_listed=txt:tsv,nonempty=false");
     let config = config.unwrap();
-    assert_eq!(config.options.of_topic("x").isolation, Isolation::ReadCommitted);
+    assert_eq!(config.options.of_topic("x").isolation, Isolation::ReadUncommitted);
     assert_eq!(
         (config.options.of_topic("x").key, config.options.of_topic("x").value),
         (Encoding::Text, Encoding::Json)
@@ -208,7 +208,7 @@ fn access_follows_allow_other() {
 
 #[test]
 fn the_effective_configuration_is_parsed_back() {
-    let set = "isolation=read_committed,formats_listed=tsv,measure_wait=1500ms,cache_dir=/a: b,max_read_rate=3MiB,\
+    let set = "isolation=read_uncommitted,formats_listed=tsv,measure_wait=1500ms,cache_dir=/a: b,max_read_rate=3MiB,\
                value=json,cache_limit=5000,nonempty";
     for config in [Config::default(), words(set).unwrap()] {
         let text = config.to_yaml();

@@ -31,7 +31,7 @@ use crate::view::files::place::{LogChange, PlaceInLog};
 use crate::view::formats::format::{Format, Formats};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
-use crate::view::scope::Isolation;
+use crate::view::scope::{Isolation, Scope};
 
 /// How many snapshots a request keeps, unless they are of the topic that it reads as a whole. Each one keeps the segments
 /// of its partition in memory.
@@ -86,7 +86,14 @@ impl Call<'_> {
     /// # Errors
     /// [`FsError::NotFound`] when the partition is gone.
     pub(super) fn view(&self, key: &PartitionKey) -> Result<Arc<PartitionView>, FsError> {
-        Ok(self.views.get(&self.options, &self.tree(), (key.topic.clone(), key.label.clone()))?)
+        let view = self.views.get(&self.options, &self.tree(), (key.topic.clone(), key.label.clone()))?;
+        Ok(if key.is_salvaged { view.salvaged() } else { view })
+    }
+
+    /// Returns the scope of a node's records.
+    pub(super) fn scope_of(&self, node: &Node) -> Scope {
+        let scope = self.of_topic(node.topic().map_or("", |topic| topic)).scope();
+        if node.is_salvaged() { scope.salvaged() } else { scope }
     }
 
     /// Like [`Self::view`], for a partition of [`Self::tree`].
@@ -104,8 +111,7 @@ impl Call<'_> {
         }
     }
 
-    /// Returns a partition with the records that `key` shows. Under `read_committed` the first request scans the log
-    /// for transactions.
+    /// Returns a partition with the records that `key` shows.
     ///
     /// # Errors
     /// [`FsError::NotFound`] when the partition is gone, or if its log can't be read.
@@ -128,7 +134,11 @@ impl Call<'_> {
     pub(super) fn partition(&self, key: &PartitionKey) -> Result<Rc<Snapshot>, FsError> {
         match self.known(key, Isolation::ReadUncommitted) {
             Some(known) => Ok(known),
-            None => Ok(self.keep(key, Snapshot::new(self.view(key)?))),
+            None => {
+                let view = self.view(key)?;
+                view.log_transactions().notice_resumption(&view.partition)?;
+                Ok(self.keep(key, Snapshot::new(view)))
+            }
         }
     }
 
@@ -202,7 +212,7 @@ impl Call<'_> {
         self.of_topic(topic).schemas.clone()
     }
 
-    /// Returns which records of transactions a topic shows, unless the path says `@committed`.
+    /// Returns which records of transactions a topic shows, unless the path says otherwise.
     pub(super) fn isolation_of(&self, topic: &str) -> Isolation {
         self.of_topic(topic).options.isolation
     }
@@ -340,8 +350,10 @@ mod tests {
         let key = PartitionKey {
             topic: "t".into(),
             label: "0".into(),
+            has_committed_suffix: false,
             isolation: Isolation::default(),
             is_decoded: false,
+            is_salvaged: false,
         };
         let call = fs.call();
         let segments = |call: &Call<'_>| call.partition(&key).unwrap().segments().unwrap().len();

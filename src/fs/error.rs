@@ -214,6 +214,11 @@ impl FsError {
         }
     }
 
+    /// Returns the message for a log, which has no part of a record.
+    pub(crate) fn without_quotes(&self) -> String {
+        if let Self::Write(error) = self { error.without_quotes() } else { self.to_string() }
+    }
+
     /// Returns the level at which the error is logged. A request for something that doesn't exist is normal.
     pub const fn level(&self) -> tracing::Level {
         match self {

@@ -7,14 +7,16 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AllItem, AllKind, Item, Node, PartitionKey};
 use crate::fs::names::selection::{Coverage, NodeSelection};
+use crate::fs::open_files::handles::Content;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
-use crate::log::partition::ALL_OFFSETS;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::opened::time_names::Unit;
 use crate::opened::topic_gaps;
 use crate::opened::topic_gaps::AskedRange;
 use crate::units::{Offset, Timestamp};
 use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::{Isolation, OnDamage};
 
 /// When a file is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,10 +34,13 @@ struct FilePart<'a> {
     selection: &'a NodeSelection,
 }
 
-/// Warns of the gaps of a file. With `on_damage=error` it fails at the first fault.
+/// Obeys `on_damage` for the gaps of a file.
 pub(crate) fn check(call: &Call<'_>, node: &Node, moment: Moment) -> Result<(), FsError> {
-    let Some(topic) = node.topic() else { return Ok(()) };
-    topic_gaps::obey(call.opened, topic, of_file(call, node, moment)?)?;
+    // `problems` is right whatever the log lacks.
+    if node.topic().is_none() || matches!(node, Node::Of(_, Item::Problems)) {
+        return Ok(());
+    }
+    obey(call, node, of_file(call, node, moment)?)?;
     // A read never reaches the end of such a file.
     if moment == Moment::Start
         && matches!(node, Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)))
@@ -51,20 +56,60 @@ pub(super) fn check_listed(call: &Call<'_>, node: &Node) -> Result<(), FsError> 
     check(call, node, Moment::End)
 }
 
-/// Checks a file that a program opens in a mount. `tar` reads as many bytes as `stat` reports, and would miss an error behind
-/// them. So a file fails here if it is known to lack records. Damage fails only the read that reaches it.
+/// Checks a file that a program opens in a mount. By default, a fault at the end fails only the read that reaches it.
 pub(super) fn check_opened(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
     let Some(topic) = node.topic().filter(|_| has_records(node)) else { return Ok(()) };
     check(call, node, Moment::Start)?;
-    if call.of_topic(topic).scope().fail_on_damage {
-        let gaps = of_file(call, node, Moment::End)?;
-        topic_gaps::obey(
-            call.opened,
-            topic,
-            gaps.into_iter().filter(|gap| gap.cause() != Cause::Damage).collect(),
-        )?;
+    let fails_early = call.of_topic(topic).options.on_damage == OnDamage::Error
+        || NodeSelection::of(call, node).is_some_and(|selection| selection.needs_whole_range());
+    if fails_early && call.scope_of(node).stops_at_faults() {
+        let mut gaps = of_file(call, node, Moment::End)?;
+        gaps.retain(|gap| gap.cause() != Cause::Damage);
+        obey(call, node, gaps)?;
     }
     Ok(())
+}
+
+/// Obeys `on_damage` for gaps that concern a node.
+pub(super) fn obey(call: &Call<'_>, node: &Node, gaps: Vec<Gap>) -> Result<(), FsError> {
+    if let Some(key) = node.partition().filter(|_| !gaps.is_empty()) {
+        call.view(key).iter().for_each(|view| view.problems.note_faults(&gaps));
+    }
+    Ok(call.scope_of(node).check(gaps, &call.views.shared.warnings)?)
+}
+
+/// Returns the size that programs get for a measured file. `tar` and `sendfile` read only that many bytes, so a file that ends at a
+/// fault shows one byte more. Reading that byte fails.
+pub(super) fn shown_size(call: &Call<'_>, node: &Node, content: &Content, size: u64) -> u64 {
+    if !call.scope_of(node).stops_at_faults() || !has_records(node) {
+        return size;
+    }
+    // `tar` never opens an empty file.
+    let fails = ends_at_fault(call, node, content) || size == 0 && has_fault(call, node, Moment::Start);
+    size + u64::from(fails)
+}
+
+fn ends_at_fault(call: &Call<'_>, node: &Node, content: &Content) -> bool {
+    content.fails_at_end() || has_fault(call, node, Moment::End)
+}
+
+/// This ignores errors of the source, since a read meets them itself.
+fn has_fault(call: &Call<'_>, node: &Node, moment: Moment) -> bool {
+    of_file(call, node, moment).is_ok_and(|gaps| gaps.iter().any(|gap| gap.is_fault() && !gap.is_torn_end()))
+}
+
+/// Whether a read of this file may end early at a fault. The page cache would take that for the end of the file.
+pub(super) fn may_end_early(call: &Call<'_>, node: &Node, content: &Content) -> bool {
+    let has_problems = |key| !call.view(&key).is_ok_and(|view| view.problems.is_empty());
+    call.scope_of(node).stops_at_faults()
+        && (call.partitions_in(node).into_iter().any(has_problems) || ends_at_fault(call, node, content))
+}
+
+/// Whether a partition is known to have a fault, so that its plain name may fail.
+pub(super) fn is_known(call: &Call<'_>, partition: &Partition) -> bool {
+    let has_fault = || call.views.stored(partition).is_some_and(|view| view.problems.has_fault());
+    (!call.tree().archive_gaps().is_empty() || has_fault())
+        && call.of_topic(&partition.name.topic).scope().stops_at_faults()
 }
 
 /// Compares the uploads to a tiered store that a file needs. Returns whether its name has to be looked up again.
@@ -92,11 +137,15 @@ pub(super) const fn has_records(node: &Node) -> bool {
     node.format().is_some() || matches!(node, Node::Of(_, Item::Record(..)))
 }
 
+/// Returns the gaps that concern every record of `all/`. A cut archive may lack any partition.
+pub(super) fn of_topic(call: &Call<'_>, topic: &str) -> Vec<Gap> {
+    let tree = call.tree();
+    [tree.archive_gaps(), &topic_gaps::of_topic(call.opened, &tree, topic)].concat()
+}
+
 fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsError> {
     let mut gaps = match (moment, node) {
-        (Moment::Start, Node::OfAll(key, _)) if has_records(node) => {
-            topic_gaps::of_topic(call.opened, &call.tree(), &key.topic)
-        }
+        (Moment::Start, Node::OfAll(key, _)) if has_records(node) => of_topic(call, &key.topic),
         (Moment::Start, Node::Of(key, _)) if has_records(node) => {
             topic_gaps::beside_partition(call.opened, &call.tree(), &key.topic, &key.label)
         }
@@ -114,7 +163,18 @@ fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsE
             gaps.extend(part.before_run(call, node, run)?);
         }
     }
+    if moment == Moment::End {
+        gaps.extend(selection.iter().flat_map(|selection| hanging_transactions(call, selection)).flatten());
+    }
     Ok(gaps)
+}
+
+/// A look-up limits a range to the last stable offset, so one that ends there may be meant to go on.
+fn hanging_transactions(call: &Call<'_>, selection: &NodeSelection) -> Vec<Option<Gap>> {
+    let parts =
+        parts_of(selection).filter(|part| part.key.isolation == Isolation::ReadCommitted && !part.is_fixed());
+    let views = Vec::from_iter(parts.filter_map(|part| Some((call.view(part.key).ok()?, part.offsets.end))));
+    call.hanging_transactions(&Vec::from_iter(views.iter().map(|(view, end)| (&**view, end.plus(1)))))
 }
 
 /// Returns the offsets whose gaps concern a file.

@@ -37,6 +37,7 @@ use crate::fs::renewal;
 use crate::log::source::live::Visit;
 use crate::storage::files::page_cache::PageCache;
 use crate::view::caches::reply_bytes::ReplyBytes;
+use crate::view::error::ViewError;
 use crate::view::files::ahead::Reader;
 use crate::view::scope::Effort;
 
@@ -73,6 +74,9 @@ impl Fs {
     pub fn open_node(&self, caller: &Caller, ino: u64) -> Result<Arc<Handle>, FsError> {
         let call = self.call();
         let node = self.names.inodes.get(ino)?;
+        if node.is_dir() {
+            renewal::check_permission(&call, &node)?;
+        }
         let content = opening::content(self, &call, ino, &node)?;
         gaps::check_opened(&call, &node)?;
         Ok(self.add_handle(&call, caller, ino, node, content))
@@ -82,6 +86,7 @@ impl Fs {
     pub(crate) fn open_for(&self, caller: &Caller, ino: u64) -> Result<(u64, ReadMode), FsError> {
         let call = self.call();
         let node = self.names.inodes.get(ino)?;
+        renewal::check_permission(&call, &node)?;
         if let Some(text) = self.open_files.reported_sizes.take_promised(caller.thread(), ino) {
             return Ok(opened_as(&self.add_handle(&call, caller, ino, node, text)));
         }
@@ -123,7 +128,12 @@ impl Fs {
             None => None,
             Some(course) => {
                 let starts = handle.content.first_places();
-                report_change(call, caller.thread(), &handle.node, &course, &starts);
+                let missed = report_change(call, caller.thread(), &handle.node, &course, &starts);
+                // After a failed `open`, `tail -F` would only try again.
+                if let Err(FsError::View(ViewError::Incomplete(gap))) = gaps::obey(call, &handle.node, missed)
+                {
+                    handle.opener.missed.get_or_init(|| gap);
+                }
                 matches!(course, Course::Resumes(_)).then_some(starts)
             }
         };
@@ -250,6 +260,9 @@ impl Fs {
     /// If the source can't be read.
     pub fn read(&self, handle: u64, at: u64, len: usize, caller: &Caller) -> Result<Read, FsError> {
         let handle = self.handle_to_read(handle, at)?;
+        if let Some(gap) = handle.opener.missed.get() {
+            return Err(ViewError::Incomplete(gap.clone()).into());
+        }
         let waiting = self.waiting(caller);
         let _entered = self.allowance_of_read(&waiting.call, caller, &handle, at);
         waiting.before_read(&handle, at)?;
@@ -343,11 +356,17 @@ impl Fs {
         let read = self.read(handle, at, len, caller)?;
         if let Read::Bytes(bytes) = &read
             && let Ok(handle) = self.open_files.handles.get(handle)
-            && let Some(copy) = handle.opener.copy.get()
         {
             let end = at + bytes.len() as u64;
-            let file_end = self.open_files.reported_sizes.is_reported_end(handle.ino, end).then_some(end);
-            copy.lock().note_read(at..end, len, file_end)?;
+            let size = self.open_files.reported_sizes.exact(handle.ino);
+            // `tar` would take a read that ends before a fault for a file that has shrunk, and would pad it.
+            let is_cut = (1..len).contains(&bytes.len()) && size.is_some_and(|size| end < size);
+            if is_cut && SizeNeed::of(caller) == SizeNeed::Exact {
+                self.read(handle.number, end, 1, caller)?;
+            }
+            if let Some(copy) = handle.opener.copy.get() {
+                copy.lock().note_read(at..end, len, size.filter(|size| *size == end))?;
+            }
         }
         Ok(read)
     }
@@ -454,7 +473,10 @@ impl Fs {
         }
         let node = is_needed.then(|| self.names.inodes.get(ino)).transpose()?;
         let record = node.filter(|node| matches!(**node, Node::Of(_, Item::Record(..))));
-        record.map(|node| self.contents.record_content(&self.call(), &node)).transpose()
+        let Some(node) = record else { return Ok(None) };
+        let call = self.call();
+        renewal::check_permission(&call, &node)?;
+        self.contents.record_content(&call, &node).map(Some)
     }
 
     /// Whether `ino` is an append file.

@@ -13,7 +13,8 @@ use crate::fs::attributes::estimates;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
-use crate::fs::names::node::{Item, Node};
+use crate::fs::names::node::{AllItem, Item, Node};
+use crate::fs::names::selection::NodeSelection;
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::log::partition::{ALL_OFFSETS, Partition};
@@ -42,6 +43,26 @@ pub(super) fn reserve_for_opening(fs: &Fs, call: &Call<'_>, caller: &Caller, nod
     // A thread that has passed its check doesn't see the reservation, so this waits for it.
     let _no_drop = of_topic.renewal.lock();
     fs.names.reservations.reserve(caller, None, node.clone());
+}
+
+/// Keeps a new reader from getting cached records that the cluster would refuse now.
+///
+/// # Errors
+/// If the cluster refuses.
+pub(super) fn check_permission(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
+    let Some(live) = call.source.live() else { return Ok(()) };
+    let shows_records = match node {
+        Node::Of(_, Item::Dump(_) | Item::Suspects) => true,
+        Node::Of(_, Item::ByKey) | Node::OfAll(_, AllItem::ByKey) => {
+            node.topic().is_some_and(|topic| call.lists_keys(topic))
+        }
+        _ => !node.is_dir() && NodeSelection::of(call, node).is_some(),
+    };
+    if !shows_records {
+        return Ok(());
+    }
+    let views = Vec::from_iter(call.partitions_in(node).iter().filter_map(|key| call.view(key).ok()));
+    Ok(live.check_permission(&Vec::from_iter(views.iter().map(|view| &**view.partition)))?)
 }
 
 /// Makes sure that a new reader of a file can read the records that the cache has lost. The file may get another node by that.

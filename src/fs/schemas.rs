@@ -67,8 +67,9 @@ pub(super) fn text(call: &Call<'_>, topic: &str, name: &str) -> Result<Vec<u8>, 
 fn search(call: &Call<'_>, topic: &Arc<str>) -> Result<bool, FsError> {
     let partitions = call.partitions(&AllKey {
         topic: topic.clone(),
-        isolation: Isolation::default(),
+        isolation: Isolation::ReadUncommitted,
         is_decoded: false,
+        is_salvaged: false,
     })?;
     let mut bytes = if call.source.read_cost().is_far() { u64::MAX } else { 0 };
     let mut filled = Vec::new();
@@ -110,7 +111,8 @@ fn samples<'a>(all: &[Offsets<'a>]) -> (Vec<Offsets<'a>>, bool) {
 pub(super) fn try_decoding(call: &Call<'_>, key: &PartitionKey) -> Result<(), FsError> {
     let view = call.view(key)?;
     if (key.is_decoded || !call.views.schema_places.is_empty()) && !view.partition.read_cost().is_far() {
-        let log = RecordFile::new(view, Isolation::default(), key.shown(Format::Jsonl), Offset(0), None);
+        let log =
+            RecordFile::new(view, Isolation::ReadUncommitted, key.shown(Format::Jsonl), Offset(0), None);
         // The report itself names a partition that can't be read.
         without_waiting(|| log.size(Effort::Bytes(CHEAP_BYTES)));
     }

@@ -40,10 +40,11 @@ pub(super) fn call<T>(
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => {
+            let logged = || error.without_quotes();
             match error.level() {
-                tracing::Level::WARN => tracing::warn!(ino, %error, "{name} failed"),
-                tracing::Level::INFO => tracing::info!(ino, %error, "{name} failed"),
-                _ => tracing::debug!(ino, %error, "{name} failed"),
+                tracing::Level::WARN => tracing::warn!(ino, error = %logged(), "{name} failed"),
+                tracing::Level::INFO => tracing::info!(ino, error = %logged(), "{name} failed"),
+                _ => tracing::debug!(ino, error = %logged(), "{name} failed"),
             }
             let errno = error.errno();
             Requests::of_process().count_error_by_name(name, errno);

@@ -15,7 +15,7 @@ use crate::input::error::{LineError, quote};
 use crate::input::record::LineRecord;
 use crate::input::saved_text::bare;
 use crate::units::Timestamp;
-use crate::view::formats::csv::is_formula;
+use crate::view::formats::csv::{Guard, is_formula};
 use crate::view::formats::encoding::{Encoding, Encodings};
 
 const SEPARATORS: [u8; 3] = *b",;\t";
@@ -30,7 +30,7 @@ const MAX_TITLE_ROWS: usize = 10;
 pub(crate) struct CsvOptions {
     pub(crate) timezone: TimeZone,
     pub(crate) encodings: Encodings,
-    pub(crate) formulas_as_text: bool,
+    pub(crate) guard: Guard,
 }
 
 /// The state of a table after its rows so far.
@@ -69,7 +69,7 @@ type Cell<'a> = Option<Cow<'a, [u8]>>;
 
 impl Default for CsvOptions {
     fn default() -> Self {
-        Self { timezone: TimeZone::UTC, encodings: Encodings::default(), formulas_as_text: false }
+        Self { timezone: TimeZone::UTC, encodings: Encodings::default(), guard: Guard::default() }
     }
 }
 
@@ -112,7 +112,8 @@ impl Table {
             ));
         }
         let (named, is_export) = (header.by_name(cells)?, header.is_export);
-        self.record(named, is_export).map(Some)
+        let is_guarded = is_export && header.is_guarded(row, self.options.guard);
+        self.record(named, is_export, is_guarded).map(Some)
     }
 
     pub(super) fn provenance(&self) -> Provenance {
@@ -177,6 +178,7 @@ impl Table {
         &self,
         cells: [Cell<'a>; COLUMNS.len()],
         is_export: bool,
+        is_guarded: bool,
     ) -> Result<LineRecord<'a>, LineError> {
         let [topic, partition, offset, timestamp, key, value] = cells;
         if value.is_none() && self.is_compacted && !is_export {
@@ -187,7 +189,7 @@ impl Table {
         }
         let Encodings { key: of_key, value: of_value, .. } = self.options.encodings;
         let text = |encoding, cell: Cell<'a>| {
-            cell.map(|text| if is_export { self.unprotected(encoding, text) } else { text })
+            cell.map(|text| if is_guarded { unguarded(encoding, text) } else { text })
         };
         let timestamp = timestamp.map(|text| self.time(&text)).transpose()?.flatten();
         Ok(LineRecord {
@@ -198,15 +200,6 @@ impl Table {
             topic,
             partition: partition.and_then(|text| std::str::from_utf8(&text).ok()?.trim().parse().ok()),
         })
-    }
-
-    /// Removes the apostrophe that `csv_formulas_as_text` has added.
-    fn unprotected<'a>(&self, encoding: Encoding, mut text: Cow<'a, [u8]>) -> Cow<'a, [u8]> {
-        let is_protected = |rest: &[u8]| encoding.is_plain() || is_formula(rest);
-        if self.options.formulas_as_text && text.strip_prefix(b"'").is_some_and(is_protected) {
-            text.to_mut().remove(0);
-        }
-        text
     }
 
     fn time(&self, cell: &[u8]) -> Result<Option<Timestamp>, LineError> {
@@ -229,7 +222,26 @@ impl Table {
     }
 }
 
+/// Removes the apostrophe that a [`Guard`] has added.
+fn unguarded(encoding: Encoding, mut text: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
+    if text.strip_prefix(b"'").is_some_and(|rest| encoding.is_plain() || is_formula(rest)) {
+        text.to_mut().remove(0);
+    }
+    text
+}
+
 impl Header {
+    /// Whether the formulas in a row of an export have got an apostrophe. The quotes around its partition say so, unless another program
+    /// has saved the table.
+    fn is_guarded(&self, row: &[u8], guard: Guard) -> bool {
+        match guard {
+            _ if self.is_untouched && row.starts_with(b"\"") => true,
+            Guard::Harmful => !self.is_untouched,
+            Guard::All => true,
+            Guard::Off => false,
+        }
+    }
+
     /// For a program that quotes all cells, `""` is an empty cell. Only a value stays an empty text, so that it deletes nothing.
     /// Returns whether the whole row is empty.
     fn drop_quoted_blanks(&self, cells: &mut [Cell<'_>]) -> bool {

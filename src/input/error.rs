@@ -1,7 +1,7 @@
 //! Errors in lines that are written to append files.
 //!
 //! Messages say what is wrong and where. They quote only a short part of the line, and escape control
-//! characters, because they are shown in logs and terminals.
+//! characters, because they are shown in terminals. A log gets no quotes, since others may read it.
 
 use std::fmt::{self, Write as _};
 
@@ -183,6 +183,42 @@ pub enum LineError {
         /// The number of the header, from 1.
         count: usize,
     },
+}
+
+impl LineError {
+    /// Returns the cause without any part of the line.
+    pub(super) fn without_quotes(&self) -> String {
+        match self {
+            Self::TooLong { .. }
+            | Self::ColumnCount { .. }
+            | Self::Utf16
+            | Self::CutEscape { .. }
+            | Self::NotUtf8 { .. }
+            | Self::RepeatedMember { .. }
+            | Self::BothForms { .. }
+            | Self::OtherKey
+            | Self::HeaderName { .. } => self.to_string(),
+            Self::UnknownEscape { column, .. } => format!("{column}: unknown escape"),
+            Self::Number { column, .. } => format!("{column}: neither an integer nor `\\N`"),
+            Self::NotAnObject { .. } => "expected a JSON object".to_owned(),
+            Self::Syntax { at, .. } => format!("byte {at}: invalid JSON"),
+            Self::UnknownMember { .. } => format!("unknown field; expected {}", NAMES.join(", ")),
+            Self::Schema { .. } | Self::Type { .. } => {
+                "a key or value can't be encoded with its schema".to_owned()
+            }
+            Self::Table { .. } => "a row of the table is invalid or ambiguous".to_owned(),
+            Self::Export { tool, .. } => format!("a record exported by {tool} is invalid or ambiguous"),
+            Self::Strict { .. } => "strict mode refuses input that causes a warning".to_owned(),
+            Self::Timestamp { .. } => {
+                "timestamp: neither milliseconds nor a time with a UTC offset".to_owned()
+            }
+            Self::Payload { part, .. } => format!("{part}: wrong JSON type"),
+            Self::Text { part, .. } => format!("{part}: invalid string"),
+            Self::Encoded { part, encoding, .. } => format!("{part}: not {encoding}"),
+            Self::Headers { .. } => "headers: ambiguous or not a list".to_owned(),
+            Self::Header { count, .. } => format!("header {count}: not a pair of name and value"),
+        }
+    }
 }
 
 /// A column of a line of `.tsv`.

@@ -41,6 +41,14 @@ impl WriteError {
         Self::Line { line: line.get(..SHOWN).unwrap_or(line).to_vec(), error }
     }
 
+    /// Returns the message for a log, which has no part of a record.
+    pub(crate) fn without_quotes(&self) -> String {
+        match self {
+            Self::Line { error, .. } => error.without_quotes(),
+            Self::Append(_) | Self::Partly { .. } | Self::Ended => self.to_string(),
+        }
+    }
+
     /// Turns the indexes of records in an error into numbers of lines. `numbers` has the line of each record.
     pub(super) fn of_records(error: AppendError, numbers: &[u64]) -> Self {
         let AppendError::Partly { cause, missing, in_doubt } = error else { return Self::Append(error) };

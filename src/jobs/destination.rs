@@ -13,6 +13,7 @@ use crate::jobs::observer::Observer;
 use crate::jobs::refused_configs;
 use crate::log::metadata::{self, ClusterConfigs, TopicInCluster};
 use crate::log::notes::{Notes, TopicNote};
+use crate::opened::options::Cache;
 use crate::opened::options::topic_configs::TopicConfigs;
 use crate::opened::options::topic_options::TopicPattern;
 use crate::opened::source::Opened;
@@ -60,7 +61,12 @@ pub(crate) struct LazySource {
 
 impl LazySource {
     pub(crate) fn new(spec: &str, config: &Config) -> Arc<Self> {
-        Arc::new(Self { spec: spec.to_owned(), config: config.clone(), opened: OnceLock::new() })
+        let mut config = config.clone();
+        // A writer samples the records of other producers, which its user hasn't asked for.
+        if config.options.cache.mode == Cache::On {
+            config.options.cache.mode = Cache::Sizes;
+        }
+        Arc::new(Self { spec: spec.to_owned(), config, opened: OnceLock::new() })
     }
 
     pub(crate) fn get(&self) -> Result<Arc<Opened>, String> {

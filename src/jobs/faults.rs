@@ -7,16 +7,15 @@ use std::ops::Range;
 use crate::jobs::observer::{counted, path_of};
 use crate::jobs::selection::some_of;
 use crate::jobs::status::{self, Reading};
-use crate::log::gap::{Deletions, Gap};
+use crate::log::gap::{Cause, Deletions, Gap};
 use crate::units::{Offset, TopicPartition};
 use crate::view::records::partition_view::PartitionView;
-use crate::view::scope::Scope;
 
 /// A missing right would otherwise be named for each of a thousand partitions.
 const MAX_MESSAGES: usize = 20;
 
 pub(super) struct Faults<'a> {
-    command: fn(Scope) -> Reading,
+    command: Reading,
     on_fault: &'a (dyn Fn(&str) + Sync),
     texts: HashSet<String>,
     /// Includes the repeated ones.
@@ -30,7 +29,7 @@ pub(super) struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    pub(super) fn new(command: fn(Scope) -> Reading, on_fault: &'a (dyn Fn(&str) + Sync)) -> Self {
+    pub(super) fn new(command: Reading, on_fault: &'a (dyn Fn(&str) + Sync)) -> Self {
         Self {
             command,
             on_fault,
@@ -48,11 +47,19 @@ impl<'a> Faults<'a> {
                 self.add_deleted(&view.partition.name, offsets);
                 continue;
             }
-            let is_harmless = gap.is_torn_end() || status::of_gap((self.command)(view.scope), gap) == 0;
-            if !is_harmless || view.scope.check(vec![gap.clone()], &view.shared.warnings).is_err() {
+            let is_harmless = gap.is_torn_end() || status::of_gap(self.command, view.scope, gap) == 0;
+            if !is_harmless && self.has_warning(view, gap) {
+                self.count += 1;
+            } else if !is_harmless || view.obey(vec![gap.clone()]).is_err() {
                 self.add(gap.to_string());
             }
         }
+    }
+
+    /// Whether the read has gone on, and has named the gap when it found it.
+    const fn has_warning(&self, view: &PartitionView, gap: &Gap) -> bool {
+        let is_logged = gap.is_logged || matches!(gap.cause(), Cause::Damage) && gap.problem.len > 0;
+        is_logged && matches!(self.command, Reading::Stream) && !view.scope.stops_at_faults()
     }
 
     pub(super) fn add(&mut self, text: String) {
@@ -96,7 +103,7 @@ impl<'a> Faults<'a> {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.texts.is_empty() && self.deleted.is_empty() && self.thinned.is_empty()
+        self.count == 0 && self.deleted.is_empty() && self.thinned.is_empty()
     }
 
     /// Returns whether there was no fault.

@@ -22,6 +22,7 @@ use crate::live::runs::Stored;
 use crate::live::shared::Shared;
 use crate::live::sweep::{PAUSE, Progress, Start};
 use crate::live::wants::{Want, Wants};
+use crate::log::source::PartitionInfo;
 use crate::net::retry;
 use crate::units::Offset;
 
@@ -216,13 +217,7 @@ impl Shared {
     fn read_on_in_step(self: &Arc<Self>, first: &ClusterPartition) {
         let has_new_want = |partition: &Arc<ClusterPartition>| {
             let mut state = partition.state.lock();
-            // A reader that hasn't begun its first run has no second one yet, and stays in step.
-            let in_step = state
-                .readers
-                .0
-                .iter_mut()
-                .filter(|reader| !reader.run.is_empty())
-                .filter_map(|reader| std::mem::take(&mut reader.is_in_step).then(|| reader.want()));
+            let in_step = state.readers.0.iter_mut().filter_map(Reader::leave_step);
             in_step.collect::<Vec<_>>().into_iter().fold(false, |has_new, want| state.want(want) | has_new)
         };
         let partitions = self.partitions_of(Some(&first.info.name.topic));
@@ -252,6 +247,19 @@ impl Shared {
             state.want(first_run)
         };
         self.queue(Work::Records, wants.into_iter().filter(has_new_want).map(|(partition, _)| partition));
+    }
+
+    /// See [`LiveSource::fetch_ahead`](crate::log::source::live::LiveSource::fetch_ahead).
+    pub(super) fn fetch_ahead(self: &Arc<Self>, wants: &[(&PartitionInfo, Range<Offset>)], bytes: u64) {
+        let bytes = bytes.min(2 * self.ahead_bytes() / wants.len().max(1) as u64);
+        // A reader that comes to a large run fetches further ahead, beyond what it needs.
+        let fetch_bytes = (bytes / 8).clamp(MIN_FETCH_BYTES, self.max_fetch_bytes(wants.len()));
+        let with_new_want = |(info, offsets): &(&PartitionInfo, Range<Offset>)| {
+            let partition = self.partition(info);
+            let is_new = partition.state.lock().want(Want::ahead(offsets.clone(), bytes, fetch_bytes));
+            is_new.then_some(partition)
+        };
+        self.queue(Work::Records, Vec::from_iter(wants.iter().filter_map(with_new_want)));
     }
 
     /// Notes that a reader begins in a partition. During a sweep, fetches ahead and returns the size of the reader's first fetch.

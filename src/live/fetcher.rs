@@ -133,6 +133,7 @@ impl Shared {
         let mut before = Before { bytes: 0, room: max_bytes };
         let (_saving, mut new_runs) = (self.saving.read(), Vec::new());
         self.end_jobs(jobs.into_iter().zip(answers).map(|(job, answer)| {
+            job.at.partition.topic.permission.note(&answer);
             let next = match answer {
                 Ok(Some(fetched)) if !(is_throttled && fetched.records.is_empty()) => {
                     let next = self.take_answer(&job, &fetched, (broker, request), before);

@@ -48,7 +48,7 @@ impl OpenRun {
         let bytes =
             self.same_batches(self.run.extent()).inspect_err(|failure| self.partition.note_failure(failure));
         let bytes = Bytes::from(bytes?);
-        self.shared.put_back(&self.partition, &self.run, &bytes)?;
+        self.shared.put_back(&self.partition, &self.run, &bytes);
         self.shared.restore_ahead(&self.partition, &self.run);
         copy_from(&bytes, buffer, position)
     }
@@ -121,7 +121,7 @@ impl OpenFile for OpenRun {
     fn id(&self) -> Option<SegmentId> {
         // Later processes don't get a run that grows or has damage.
         let extent = self.run.extent();
-        if extent.is_damaged || matches!(self.run.stored(), Stored::Cached(entry, _) if !entry.has_name()) {
+        if extent.is_damaged || matches!(self.run.stored(), Stored::Cached(entry, _) if entry.may_grow()) {
             return None;
         }
         // The fingerprint covers the offsets, epoch and checksum of each batch. So a log that was truncated, compacted or created

@@ -20,7 +20,7 @@ pub(super) const AHEAD_BYTES: u64 = 12 << 20;
 pub(super) const ANSWER_BYTES: u64 = 4 << 20;
 /// Partitions are read unevenly, so this leaves some room.
 const MAX_HELD_BYTES: usize = 24 << 20;
-/// A short read is cached as usual, which takes a few milliseconds.
+/// With `cache=on`, a short read is saved as usual, which takes a few milliseconds.
 const CACHED_BYTES: u64 = 32 << 20;
 
 #[derive(Debug, Default)]

@@ -42,6 +42,10 @@ impl LiveSource for ClusterSource {
         );
     }
 
+    fn fetch_ahead(&self, wants: &[(&PartitionInfo, Range<Offset>)], bytes: u64) {
+        self.shared.fetch_ahead(wants, bytes);
+    }
+
     fn look_at_all(&self, partitions: &[&PartitionInfo], detail: Detail) {
         self.shared.look_at_all(
             &partitions.iter().map(|info| self.shared.partition(info)).collect::<Vec<_>>(),
@@ -53,6 +57,10 @@ impl LiveSource for ClusterSource {
         let partition = self.shared.partition(info);
         let answer = self.shared.ask(&partition, Question::Bounds, Patience::Full);
         answer.map(drop).map_err(|failure| partition.error(failure, "ask for offsets"))
+    }
+
+    fn check_permission(&self, partitions: &[&PartitionInfo]) -> Result<(), LogError> {
+        self.shared.check_permission(partitions).map_err(|failure| failure.into_error(&self.path, "fetch"))
     }
 
     fn forget_end(&self, info: &PartitionInfo) {

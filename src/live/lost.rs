@@ -3,7 +3,6 @@
 //! A lost run stays listed. Dropping it would give the partition's files new inodes, and `cp` refuses a file whose inode changes.
 //! Its reader fetches it again. A topic may have thousands of small runs, so a reader that misses several gets others with them.
 
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -14,7 +13,7 @@ use crate::format::batch::Batch;
 use crate::live::check::{entries, fingerprint};
 use crate::live::partition::{ClusterPartition, Term};
 use crate::live::queues::Work;
-use crate::live::runs::{Run, Stored};
+use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::live::sweep::PAUSE;
 use crate::units::{Offset, Timestamp};
@@ -32,15 +31,14 @@ struct LostRuns {
 
 impl Shared {
     /// Stores the batches of a run again. Their file gets the current time, or other processes would delete it as outdated.
-    pub(super) fn put_back(&self, partition: &ClusterPartition, run: &Run, bytes: &Bytes) -> io::Result<()> {
+    pub(super) fn put_back(&self, partition: &ClusterPartition, run: &Run, bytes: &Bytes) {
         self.cache.expect_rereading();
         let entry = if self.cache.take_share(bytes.len() as u64) {
-            self.save(partition, run, bytes, SystemTime::now())?
+            self.save(partition, run, bytes, SystemTime::now())
         } else {
-            self.cache.set_aside(bytes, 0)?
+            self.cache.set_aside(bytes, 0)
         };
-        *run.stored.lock() = Stored::Cached(Arc::new(entry), 0);
-        Ok(())
+        *run.stored.lock() = entry.into();
     }
 
     /// Notes that a reader has missed a run. If it has just missed another one, restores more of the topic from the same broker.
@@ -96,7 +94,7 @@ impl Shared {
             for (run, bytes) in one.runs.iter().map_while(|run| Some((run, take_batches(&mut records, run)?)))
             {
                 if let Some(_one_at_a_time) = run.restoring.try_lock() {
-                    let _ = self.put_back(&one.partition, run, &bytes);
+                    self.put_back(&one.partition, run, &bytes);
                 }
             }
         }

@@ -11,6 +11,7 @@
 //! | `runs`, `store` | the fetched batches of a partition, and the names of their files |
 //! | `answers`, `wants`, `readers` | the offsets that are known and asked for; the records that are wanted; the places of readers |
 //! | `askers` | since when each program has been asking for offsets, which says how old they may be |
+//! | `permission` | whether the brokers still let this process read a topic |
 //! | `sweep`, `walks` | recognise programs that read or list one partition after the other |
 //! | `topics`, `partition` | the list of partitions; the state of one topic, and of one partition |
 //! | `outages`, `sizes`, `followed` | the brokers that don't answer; the sizes on their disks; the partitions that are followed |
@@ -28,6 +29,7 @@
 //! | `settling` | keeps a new reader from failing at such a run |
 //! | `log_end` | finds out whether a log ends in offsets without a batch |
 //! | `following` | waits for new records |
+//! | `authorising` | asks for that permission before cached records are shown |
 //! | `saved`, `files` | runs in the disk cache, and as open files |
 //!
 //! `docs/development/internals-cluster.md` follows a fetch through these modules.
@@ -36,6 +38,7 @@ mod address;
 mod ahead;
 mod answers;
 mod askers;
+mod authorising;
 mod check;
 mod compaction;
 mod failures;
@@ -52,6 +55,7 @@ mod lost;
 mod offsets;
 mod outages;
 mod partition;
+mod permission;
 mod queues;
 mod readers;
 mod recut;

@@ -25,9 +25,9 @@ use crate::net::retry;
 use crate::units::{Offset, Timestamp};
 
 /// The time limit of [`Patience::Short`].
-const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// See [`Freshness::Recent`].
-const RECENT: Duration = Duration::from_millis(100);
+pub(super) const RECENT: Duration = Duration::from_millis(100);
 /// An answer that takes this long is no longer recent when the next program needs it.
 const TOO_SLOW_TO_SHARE: Duration = Duration::from_millis(80);
 /// The largest number of times that brokers search in one round trip. Each search reads their disk.
@@ -67,12 +67,12 @@ pub(super) struct Asked {
 impl Asked {
     fn places(&self) -> impl Iterator<Item = At> {
         let others = self.questions.iter().filter_map(|question| match question {
-            Question::Bounds => None,
-            Question::Stable => Some(At::Committed),
+            Question::Bounds | Question::Stable => None,
             Question::Largest => Some(At::MaxTimestamp),
             Question::Time(time) => Some(At::Time(*time)),
         });
-        [At::Start, At::End].into_iter().chain(others)
+        // Most readers need the last stable offset, which would take another round trip later.
+        [At::Start, At::End, At::Committed].into_iter().chain(others)
     }
 
     /// Returns the start or the end; `None` if the request has failed.

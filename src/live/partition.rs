@@ -259,6 +259,11 @@ impl State {
         self.bounds.map(|bounds| bounds.start..bounds.end).unwrap_or_default()
     }
 
+    /// Whether a broker or the cache has brought records. Rendered ones may outlast their runs.
+    pub(super) fn has_had_records(&self) -> bool {
+        self.sender.is_some() || self.runs.last().is_some()
+    }
+
     pub(super) fn sender_in(&self, term: Term) -> Option<BrokerId> {
         self.sender.filter(|(own, _)| *own == term).map(|(_, broker)| broker)
     }

@@ -61,6 +61,13 @@ impl Reader {
         }
     }
 
+    /// Returns the want for the second run, once. The search for a marker needs that run before the other readers have begun.
+    pub(super) fn leave_step(&mut self) -> Option<Want> {
+        let runs = if self.run.is_empty() { 2 } else { 1 };
+        let want = std::mem::take(&mut self.is_in_step).then(|| self.want())?;
+        Some(Want { bytes: runs * want.bytes, ..want })
+    }
+
     /// Returns the want for the records after the reader's run.
     pub(super) fn want(&self) -> Want {
         let bytes = self.read_bytes.clamp(self.fetch_bytes, 2 * self.fetch_bytes);

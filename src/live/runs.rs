@@ -56,7 +56,7 @@ pub(super) enum Stored {
     InMemory(Bytes),
     /// In an entry of the cache, from this position on.
     Cached(Arc<Entry>, u64),
-    /// The cache couldn't take them.
+    /// Their only reader has passed them.
     Nowhere,
 }
 
@@ -74,10 +74,9 @@ pub(super) struct Extent {
     pub(super) last_missing: Option<Offset>,
 }
 
-impl From<io::Result<Entry>> for Stored {
-    fn from(written: io::Result<Entry>) -> Self {
-        // A reader fetches the batches again, and gets the error if it stays.
-        written.map_or(Self::Nowhere, |entry| Self::Cached(Arc::new(entry), 0))
+impl From<Entry> for Stored {
+    fn from(entry: Entry) -> Self {
+        Self::Cached(Arc::new(entry), 0)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Saves runs in the disk cache, and serves readers from those of earlier processes.
 //!
-//! A file is used only if its batches are sound, fit the fingerprint in its name, and are still in the cluster's log.
+//! A file is used only if its batches are sound, fit the fingerprint in its name, and are still in the cluster's log. A broker must
+//! also have let this process read the topic.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
@@ -52,7 +52,7 @@ impl Shared {
 
     /// Saves the runs of an answer with `len` bytes, or leaves them in memory.
     pub(super) fn keep_new_runs(&self, runs: Vec<NewRun>, len: u64) {
-        if self.skips_cache() && (self.cache.is_off() || self.held.count(len)) {
+        if self.skips_cache() && (!self.cache.is_lasting() || self.held.count(len)) {
             self.held.add(&Vec::from_iter(runs.into_iter().map(|new| new.run)), &self.cache);
         } else {
             runs.into_iter().for_each(|run| self.save_new_run(run));
@@ -76,7 +76,7 @@ impl Shared {
         run: &Run,
         bytes: &Bytes,
         fetched: SystemTime,
-    ) -> io::Result<Entry> {
+    ) -> Entry {
         let (&Run { from, replica, .. }, extent) = (run, run.extent());
         // A later process asks the broker again about damage, since its disk may have been repaired.
         let Some((folder, last)) =
@@ -87,17 +87,27 @@ impl Shared {
         let store = &partition.topic.store;
         let (partition, next) = (partition.info.name.partition, last.offset.next());
         let saved = SavedRun { partition, from, next, fetched, replica, fingerprint: extent.fingerprint };
-        let entry = self.cache.save(folder, &saved.name(), bytes)?;
+        let entry = self.cache.save(folder, &saved.name(), bytes);
         // A scan releases the runs that it has read, but `cat t t` comes back to them. Its share of the cache limits their number.
         if self.is_scan.load(Ordering::Relaxed) {
             store.add(&self.cache, saved);
         }
-        Ok(entry)
+        entry
     }
 
     /// Serves jobs from the runs of earlier processes. Returns the jobs that were served, and the others.
     pub(super) fn load_saved_runs(&self, broker: BrokerId, jobs: Vec<Job>) -> (Vec<Job>, Vec<Job>) {
-        let loaded: Vec<_> = jobs.iter().map(|job| self.load(&job.at, broker)).collect();
+        let saved_at = |at: &Position| {
+            at.partition.topic.store.holding(&self.cache, at.partition.info.name.partition, at.from)
+        };
+        let saved = Vec::from_iter(jobs.iter().map(|job| saved_at(&job.at)));
+        let with_saved = jobs.iter().zip(&saved).filter(|(_, saved)| saved.is_some());
+        self.ask_first_permissions(broker, with_saved.map(|(job, _)| &job.at.partition));
+        // Without a permission, the fetch gets the broker's refusal.
+        let load = |(job, saved): (&Job, Option<SavedRun>)| {
+            self.load(&job.at, saved.filter(|_| job.at.partition.topic.permission.is_granted())?, broker)
+        };
+        let loaded = Vec::from_iter(jobs.iter().zip(saved).map(load));
         let claims = jobs.iter().zip(&loaded).filter_map(|(Job { at, .. }, loaded)| {
             let (_, run) = loaded.as_ref()?;
             let last = run.extent().last?;
@@ -129,9 +139,8 @@ impl Shared {
     }
 
     /// Reads the saved run that holds a position. The result has at least one batch. A file that is of no use to any process is deleted.
-    fn load(&self, at: &Position, broker: BrokerId) -> Option<(SavedRun, Arc<Run>)> {
+    fn load(&self, at: &Position, saved: SavedRun, broker: BrokerId) -> Option<(SavedRun, Arc<Run>)> {
         let topic = &at.partition.topic;
-        let saved = topic.store.holding(&self.cache, at.partition.info.name.partition, at.from)?;
         let expected = self.expected(at, saved.next)?;
         let read = || {
             let (entry, bytes) =

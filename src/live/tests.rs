@@ -22,8 +22,8 @@ use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::compression::encoder::Compression;
 use crate::live::check::{Expected, check};
 use crate::log::partition::Partition;
+use crate::storage::cache::room::{Lifetime, Room};
 use crate::storage::files::read_full;
-use crate::storage::files::unpacked::Room;
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 const NOT_LEADER: i16 = 6;
@@ -151,7 +151,11 @@ fn start(log: &Arc<RwLock<Log>>, faults: Vec<Fault>) -> [FakeBroker; 2] {
 fn open(brokers: &[FakeBroker; 2], cache: &Path) -> Arc<Partition> {
     let options = SourceOptions { limits: Limits::default(), follow_symlinks: false, cluster_timeout: None };
     let catalog = Catalog::open(&format!("kafka://{}", brokers[0].address), options).unwrap();
-    catalog.unpack_in(Room { directories: vec![cache.to_owned()], limit_bytes: 1 << 30 });
+    catalog.unpack_in(Room {
+        directories: vec![cache.to_owned()],
+        limit_bytes: 1 << 30,
+        lifetime: Lifetime::Lasting,
+    });
     catalog.tree().partition("orders", "0").unwrap().clone()
 }
 

@@ -13,6 +13,7 @@ use crate::format::uuid::Uuid;
 use crate::live::askers::Askers;
 use crate::live::check::Checked;
 use crate::live::compaction::is_older_than_a_cleaning;
+use crate::live::permission::Permission;
 use crate::live::store::TopicStore;
 use crate::live::sweep::Sweep;
 use crate::log::cleaner::Cleaner;
@@ -119,6 +120,7 @@ pub(super) struct ClusterTopic {
     pub(super) store: TopicStore,
     pub(super) sweep: Mutex<Sweep>,
     pub(super) askers: Askers,
+    pub(super) permission: Permission,
     /// When a reader has last missed a lost run, and how many bytes could be fetched then.
     pub(super) last_miss: Mutex<Option<(Instant, u64)>>,
     /// The size of the largest batch in the last answer; 0 before the first one.
@@ -150,6 +152,7 @@ impl ClusterTopic {
             store: TopicStore::new([&cluster_id, &folder]),
             sweep: Mutex::default(),
             askers: Askers::default(),
+            permission: Permission::default(),
             last_miss: Mutex::default(),
             batch_bytes: AtomicU64::new(0),
             policy: Mutex::default(),

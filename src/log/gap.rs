@@ -37,10 +37,14 @@ pub enum Cause {
     Unreadable,
     /// Retention has deleted the records before their turn.
     Deleted,
+    /// The search for the records of a time range has ended before the log, although records arrive later than it has reached.
+    LateRecords,
     /// The files don't tell which of several copies Kafka would serve.
     UnknownReplica,
     /// The source holds only some partitions of the topic, as a broker of a cluster does.
     AbsentPartition,
+    /// The log doesn't have the offset that was asked for, as after retention.
+    OutOfRange,
     /// Another copy of the partition has records that Kafka would not serve.
     OtherReplica,
     /// Nothing tells whether missing offsets matter. For example, compaction may have removed them.
@@ -102,7 +106,12 @@ impl Gap {
 
     /// Whether the answer can't be trusted. The other gaps are warnings.
     pub const fn is_fault(&self) -> bool {
-        !matches!(self.cause, Cause::AbsentPartition | Cause::OtherReplica | Cause::Unexplained)
+        !matches!(self.cause, Cause::OtherReplica | Cause::Unexplained)
+    }
+
+    /// Whether the source is sound, and only lacks what the user has asked for.
+    pub(crate) const fn is_of_request(&self) -> bool {
+        matches!(self.cause, Cause::AbsentPartition | Cause::OutOfRange)
     }
 
     /// Whether the gap may have one of these offsets.

@@ -12,6 +12,7 @@ use lru::LruCache;
 use parking_lot::{Mutex, RwLock};
 
 use crate::format::batch::Limits;
+use crate::log::gap::Gap;
 use crate::log::segment::resting::IdleSegment;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::source::{SegmentId, Source, Version};
@@ -30,6 +31,19 @@ pub struct SharedSource {
     pub listings: Arc<Listings>,
     /// How much memory one batch may cost.
     pub limits: Limits,
+    /// The fault of a cut archive. Such a source may lack any file without a trace.
+    pub(crate) cut: Mutex<Option<Gap>>,
+}
+
+impl SharedSource {
+    pub(crate) fn new(
+        source: Arc<dyn Source>,
+        name: Arc<Path>,
+        listings: Arc<Listings>,
+        limits: Limits,
+    ) -> Arc<Self> {
+        Arc::new(Self { source, name, listings, limits, cut: Mutex::default() })
+    }
 }
 
 /// A listing of a partition.

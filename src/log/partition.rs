@@ -2,13 +2,14 @@
 
 mod by_time;
 mod fetching;
+mod growth;
 mod lineage;
 mod losses;
 mod noted;
 mod samples;
 mod witnesses;
 
-pub(crate) use fetching::{ALL_OFFSETS, Continuity, SegmentsIn, announce, look_at_all};
+pub(crate) use fetching::{ALL_OFFSETS, Continuity, SegmentsIn, announce, fetch_ahead, look_at_all};
 pub(crate) use samples::Places;
 
 use std::collections::HashSet;
@@ -48,6 +49,7 @@ pub struct Partition {
     write_watch: Mutex<Option<Arc<Touches>>>,
     /// The number of truncations that a live cluster had reported at the last listing.
     truncations: AtomicUsize,
+    growth: Mutex<Option<growth::Growth>>,
     /// The names beside the segments, and the source's version when they were read.
     witnesses: Mutex<Option<(Version, Arc<Witnesses>)>>,
 }
@@ -86,6 +88,7 @@ impl Partition {
             touched: Mutex::default(),
             write_watch: Mutex::default(),
             truncations: AtomicUsize::new(0),
+            growth: Mutex::default(),
             witnesses: Mutex::default(),
         }
     }

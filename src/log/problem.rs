@@ -68,6 +68,7 @@ kinds! {
     Zeros = "zeros", Problem, "Zeros at the end of a log that is not written to any more.";
     BadRecords = "bad-records", Problem, "A batch with a valid checksum whose records can't all be read.";
     LostEnd = "lost-end", Problem, "A log ends before batches that its index knows, or has lost all of its records.";
+    LostMarker = "lost-marker", Problem, "A valid batch that is left out, since the marker of its transaction may be lost.";
     Hole = "hole", Problem, "Offsets are missing, and nothing shows that compaction removed them.";
     Name = "name", Problem, "A file name that a broker misreads, or at which it fails.";
     Index = "index", Problem, "Entries of an offset index that mislead look-ups.";
@@ -94,6 +95,7 @@ kinds! {
     Foreign = "foreign", Note, "A file or directory that doesn't belong in a data directory. It is not read.";
     Unfinished = "unfinished", Problem, "The output of a salvage or a copy that has not finished.";
     Remark = "remark", Note, "A warning about input that was appended, or about a key that was looked up.";
+    Advice = "advice", Note, "The path in a mount that shows the valid records of a partition with a fault.";
     NotText = "not-text", Note, "A record that makes a `.csv` or `.tsv` file unreadable for databases.";
     NotDecoded = "not-decoded", Note, "Keys or values that name a schema, but are not shown as JSON.";
     Backup = "backup", Problem, "A file of a backup that is missing or was changed.";

@@ -9,6 +9,7 @@
 //! | `selected` | the records of a file, for a command that reads them as a stream |
 //! | `groups`, `metadata` | consumer groups; the configs of topics |
 //! | `transaction_labels` | whether a printed record belongs to an aborted or open transaction |
+//! | `hanging` | proves that a transaction hangs |
 //! | `key_partitions` | the partitions that can't have a key |
 //! | [`due`], `writers`, `sampling` | which records may be deleted; what a writer has to know of a topic |
 //! | [`time_names`], `typed_times`, `escaped_names` | the grammar of times, keys and groups |
@@ -18,6 +19,7 @@ pub(crate) mod due;
 pub(crate) mod error;
 pub(crate) mod escaped_names;
 pub(crate) mod groups;
+mod hanging;
 pub(crate) mod hints;
 pub(crate) mod key_partitions;
 pub(crate) mod metadata;

@@ -1,10 +1,15 @@
 //! An open source with its options. A mount, a command and a job each own one.
 
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::catalog::coordinators::Coordinators;
 use crate::catalog::{Catalog, Tree};
 use crate::decode::TopicSchemas;
+use crate::log::gap::Gap;
 use crate::log::metadata::Cluster;
 use crate::log::partition::Partition;
 use crate::log::sidecar::Sidecars;
@@ -15,8 +20,12 @@ use crate::opened::views::{OfTopic, Views};
 use crate::storage::files::page_cache::PageCache;
 use crate::storage::watch::{Watch, Watched};
 use crate::threads::signal::Signal;
+use crate::units::{Offset, TopicPartition};
 use crate::view::caches::shared::Shared;
 use crate::view::records::partition_view::PartitionView;
+
+/// When a partition was last searched for a hanging transaction, its last stable offset then, and the fault.
+type HangingVerdict = (Instant, Offset, Option<Gap>);
 
 /// The parts of an open source.
 #[derive(Debug)]
@@ -28,6 +37,7 @@ pub struct Opened {
     /// The metadata of the source's cluster. It is empty without a cluster.
     pub cluster: Arc<Cluster>,
     pub(crate) coordinators: Coordinators,
+    pub(super) hanging: Mutex<HashMap<TopicPartition, HangingVerdict>>,
     /// The state of each topic and partition that was used.
     pub(crate) views: Views,
     /// Wakes the threads that wait for a change of the source.
@@ -49,7 +59,8 @@ impl Opened {
         Self {
             cluster: Arc::new(Cluster::of(&source, options.of_source())),
             coordinators: Coordinators::of(&source),
-            views: Views::new(shared, options.schema_places(&source), source.archives.transactions.clone()),
+            hanging: Mutex::default(),
+            views: Views::new(shared, &options, &source),
             watch: Watch::new(signal.clone()),
             signal,
             source,

@@ -71,19 +71,15 @@ pub(crate) fn check_state_topic(
         if !spread.missing.contains(&number) {
             gaps.extend(partition.lost_start()?.into_iter().chain(partition.lost_end()?));
         }
-        let is_named = spread.damaged.contains(&number) || spread.missing.contains(&number);
-        if is_named && opened.of_topic(topic).scope().fail_on_damage {
+        let place = partition.origin.path();
+        if spread.damaged.contains(&number) {
             gaps.push(Gap::at(
-                partition.origin.path(),
-                Cause::Unreadable,
-                "some of its records can't be read",
-            ));
-        } else if spread.damaged.contains(&number) {
-            gaps.push(Gap::at(
-                partition.origin.path(),
-                Cause::Unexplained,
+                place,
+                Cause::Lost,
                 "corrupt data may hide newer commits or states than those shown",
             ));
+        } else if spread.missing.contains(&number) && !opened.of_topic(topic).scope().skips_faults() {
+            gaps.push(Gap::at(place, Cause::Unreadable, "some of its records can't be read"));
         }
     }
     obey(opened, topic, gaps)
@@ -192,6 +188,14 @@ pub(crate) fn absent_partitions(opened: &Opened, tree: &Tree, topic: &str) -> Op
     }
     let more = if names.len() > MAX_NAMED { " and others" } else { "" };
     names.truncate(MAX_NAMED);
-    let text = format!("the topic also has {}{more}, which the source doesn't hold", names.join(", "));
+    // With several copies of a partition, the pattern would match each of them.
+    let has_copies = tree.listed(topic).len() > tree.numbered(topic).count();
+    let others = if has_copies {
+        "name the others one by one".to_owned()
+    } else {
+        format!("'{topic}/*' means the others")
+    };
+    let text =
+        format!("the topic also has {}{more}, which the source doesn't hold; {others}", names.join(", "));
     (!names.is_empty()).then(|| Gap::at(Path::new(&opened.source.spec), Cause::AbsentPartition, text))
 }

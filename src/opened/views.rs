@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::archive::SavedTransactions;
-use crate::catalog::Tree;
+use crate::catalog::{Catalog, Tree};
 use crate::decode::places::Places;
 use crate::decode::{Style, TopicSchemas};
 use crate::log::partition::Partition;
@@ -36,17 +36,20 @@ pub(crate) struct Views {
     pub(crate) schema_places: Arc<Places>,
     pub(crate) remarks: Remarks,
     transactions: SavedTransactions,
+    /// With `nocut`, a reader may resume from the end of a backup's log, so it must not pass an open transaction.
+    is_uncut: bool,
 }
 
 impl Views {
-    pub(crate) fn new(shared: Arc<Shared>, schema_places: Places, transactions: SavedTransactions) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, options: &Options, source: &Catalog) -> Self {
         Self {
             topics: Mutex::default(),
             partitions: Mutex::default(),
             shared,
-            schema_places: Arc::new(schema_places),
+            schema_places: Arc::new(options.schema_places(source)),
             remarks: Remarks::default(),
-            transactions,
+            transactions: source.archives.transactions.clone(),
+            is_uncut: options.archives.nocut,
         }
     }
 
@@ -91,6 +94,12 @@ impl Views {
         stored.unwrap_or_else(|| self.create(of_topic, partition))
     }
 
+    /// Returns the view of a partition, if it was used before.
+    pub(crate) fn stored(&self, partition: &Partition) -> Option<Arc<PartitionView>> {
+        let name = (partition.name.topic.as_str().into(), partition.label.as_str().into());
+        self.partitions.lock().get(&name).filter(|view| std::ptr::eq(&*view.partition, partition)).cloned()
+    }
+
     /// Returns the stored views with their paths, sorted by path.
     pub(crate) fn all(&self) -> Vec<(String, Arc<PartitionView>)> {
         let views = self.partitions.lock();
@@ -121,6 +130,9 @@ impl Views {
         if let Some(saved) = self.transactions.of(partition.origin.path()) {
             saved.outcomes.into_iter().for_each(|outcomes| view.assume_transactions(outcomes));
             view.set_cut(saved.cut);
+            if self.is_uncut {
+                view.stop_at_cut();
+            }
         }
         Arc::new(view)
     }
@@ -133,6 +145,10 @@ pub struct OfTopic {
     pub options: TopicOptions,
     /// The formats that directories list.
     pub formats_listed: Vec<Format>,
+    /// See [`Options::stops_at_faults`].
+    stops_at_faults: bool,
+    /// Whether the user has set `isolation`.
+    pub(crate) is_isolation_chosen: bool,
     formats: Arc<Formats>,
     pub(crate) schemas: Arc<TopicSchemas>,
     pub(crate) last_sample: LastSample,
@@ -142,6 +158,8 @@ pub struct OfTopic {
 
 impl OfTopic {
     fn new(options: &Options, topic: &str, places: Arc<Places>) -> Self {
+        let stops_at_faults = options.stops_at_faults;
+        let is_isolation_chosen = options.chosen_for(topic).isolation.is_some();
         let (options, formats) = (options.of_topic(topic), options.formats.clone());
         let listed = options.formats_listed.iter();
         let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
@@ -151,6 +169,8 @@ impl OfTopic {
         Self {
             options,
             formats_listed,
+            stops_at_faults,
+            is_isolation_chosen,
             formats,
             schemas: Arc::new(schemas),
             last_sample: LastSample::default(),
@@ -163,16 +183,19 @@ impl OfTopic {
         Scope {
             up_to_high_watermark: self.options.up_to == UpTo::HighWatermark,
             from_first_segment: self.options.from == From::FirstSegment,
-            fail_on_damage: self.options.on_damage == OnDamage::Error,
+            on_damage: match self.options.on_damage {
+                OnDamage::Report if self.stops_at_faults => OnDamage::Error,
+                chosen => chosen,
+            },
             exact_periods: self.options.by_time == ByTime::Exact,
+            near_periods: self.options.by_time == ByTime::Near,
         }
     }
 
     /// Returns how records are rendered.
     pub fn rendering(&self) -> Rendering {
-        let TopicOptions { key, value, ref timezone, csv_formulas_as_text: formulas_as_text, .. } =
-            self.options;
+        let TopicOptions { key, value, ref timezone, csv_guard, .. } = self.options;
         let (encodings, timezone) = (Encodings { key, value }, timezone.clone());
-        Rendering { encodings, timezone, formulas_as_text, formats: self.formats.clone() }
+        Rendering { encodings, timezone, csv_guard, formats: self.formats.clone() }
     }
 }

@@ -13,7 +13,7 @@ use crate::opened::source::Opened;
 use crate::opened::time_names::{Clock, end_of_range};
 use crate::opened::typed_times::{argument, as_name};
 use crate::reader::error::Error;
-use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::units::{Offset, Period, Timestamp, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
 
 /// The years 2011 to 2096, in seconds since 1970.
@@ -66,6 +66,10 @@ impl Bounds {
         Ok(self)
     }
 
+    pub(crate) const fn has_start(&self) -> bool {
+        self.texts[0].is_some()
+    }
+
     pub(crate) fn in_topic(&self, options: &Options, topic: &str) -> Result<TopicBounds, Error> {
         let clock = Clock { now: self.now.to_zoned_datetime(options.of_topic(topic).timezone) };
         let texts =
@@ -83,6 +87,11 @@ impl TopicBounds {
         self.fixed[1].is_some() || self.groups[1].is_some()
     }
 
+    /// See [`Bound::period`].
+    pub(crate) fn period(&self) -> Option<Period> {
+        Bound::period(self.fixed)
+    }
+
     /// Returns the start and the end.
     pub(crate) fn of(&self, partition: &TopicPartition) -> [Option<Bound>; 2] {
         let commit = |group: &Group| {
@@ -93,6 +102,14 @@ impl TopicBounds {
 }
 
 impl Bound {
+    /// Returns the timestamps that a start and an end select; `None` if neither is a time.
+    pub(crate) fn period(range: [Option<Self>; 2]) -> Option<Period> {
+        let [from, to] =
+            range.map(|bound| if let Some(Self::Time(time)) = bound { Some(time) } else { None });
+        from.or(to)
+            .map(|_| Period { from: from.unwrap_or(Period::ALL.from), to: to.unwrap_or(Period::ALL.to) })
+    }
+
     /// Parses the values of `--from` and `--to`.
     fn parse_range(texts: [Option<&str>; 2], clock: &Clock) -> Result<[Option<Self>; 2], Error> {
         let parse = |flag, text: Option<&str>| text.map(|text| Self::parse(flag, text, clock)).transpose();

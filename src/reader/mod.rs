@@ -34,6 +34,7 @@
 //! | `plan` | where each partition begins and ends, and the gaps that are known before reading |
 //! | `work`, `piece`, `cutting` | the caller's work with a batch; a piece and its turns; where pieces begin |
 //! | `rounds`, `following` | threads and fetching ahead; waiting for new records |
+//! | `late`, `late_ends` | the search beyond a range of time for its late records; the same before reading |
 //! | `overtaking` | moves the end if the cleaner has replaced records by later ones |
 //! | `key_order` | warns when the index of keys may change the first or last records of a merge |
 //! | `stretch` | reads short ranges on the caller's thread |
@@ -44,6 +45,8 @@ mod cutting;
 pub(crate) mod error;
 pub(crate) mod following;
 pub(crate) mod key_order;
+pub(crate) mod late;
+pub(crate) mod late_ends;
 pub(crate) mod names;
 pub(crate) mod opening;
 pub(crate) mod overtaking;

@@ -15,9 +15,10 @@ use crate::log::gap::{Cause, Gap};
 use crate::log::keys::{Collector, Ranges};
 use crate::log::segment::Segment;
 use crate::reader::cutting::{MAX_PIECE_BYTES, PieceSize, PieceStart, next_cut};
+use crate::reader::late::{Beyond, LateSearch};
 use crate::reader::overtaking::Overtaking;
 use crate::reader::work::{InBatch, Work};
-use crate::units::Offset;
+use crate::units::{Offset, Period};
 use crate::view::caches::shared::Workspace;
 use crate::view::error::ViewError;
 use crate::view::find::cursor::{Cursor, Stop, Taken};
@@ -49,6 +50,9 @@ pub(crate) struct Piece {
     pub(crate) progress: Progress,
     /// Whether the next turn needs a new snapshot, which knows of later transactions.
     is_outdated: bool,
+    /// Records with other timestamps are left out.
+    period: Option<Period>,
+    late: Option<Box<LateSearch>>,
     key_search: Option<Arc<KeySearch>>,
     /// Collects the keys of the batches that a search for a key reads.
     collector: Option<Box<Collector>>,
@@ -94,23 +98,35 @@ impl Piece {
             is_last: true,
             progress: Progress::Open,
             is_outdated: false,
+            period: None,
+            late: None,
             key_search: None,
             collector: None,
             overtaking: None,
         }
     }
 
-    pub(super) fn searching(self, key_search: Option<Arc<KeySearch>>) -> Self {
+    pub(super) fn choosing(self, period: Option<Period>, key_search: Option<Arc<KeySearch>>) -> Self {
         // The index of keys saves each stretch of offsets apart. A follower reads a few records at a time, and would make thousands.
         let collecting = key_search.as_ref().filter(|_| self.cursor.end < NO_END);
         let collector = collecting.and_then(|search| search.collector(self.start)).map(Box::new);
-        Self { key_search, collector, ..self }
+        Self { period, key_search, collector, ..self }
+    }
+
+    pub(super) fn searching_beyond(self, beyond: Option<Beyond>) -> Self {
+        Self { late: beyond.and_then(LateSearch::new).map(Box::new), ..self }
+    }
+
+    /// See [`LateSearch::judge_turn`].
+    pub(super) fn judge_late_records(&mut self) -> Option<Gap> {
+        self.late.as_mut()?.judge_turn(&self.snapshot)
     }
 
     /// Returns a piece with some of this one's offsets.
     pub(crate) fn window(&self, offsets: Range<Offset>) -> Self {
         let limit = if offsets.end == self.cursor.end { self.limit } else { offsets.end };
-        Self::new(self.lane, self.snapshot.clone(), offsets, limit).searching(self.key_search.clone())
+        Self::new(self.lane, self.snapshot.clone(), offsets, limit)
+            .choosing(self.period, self.key_search.clone())
     }
 
     /// Opens a piece without an end again, since its log may have grown.
@@ -125,7 +141,7 @@ impl Piece {
         Some(Self { overtaking: Some(overtaking), ..self.window(end..later).renewed() })
     }
 
-    /// Moves the end of a piece that is done, if later records may have replaced some of its own. Returns a warning if it gives that up.
+    /// Moves the end of a piece that is done, if later records may have replaced some of its own. Returns a fault if it gives that up.
     pub(super) fn go_on_if_overtaken(&mut self) -> Option<Gap> {
         let overtaking = self.overtaking.as_mut().filter(|_| self.progress == Progress::Done)?;
         let later = overtaking.later_end(&self.snapshot.partition, self.cursor.end)?;
@@ -135,7 +151,7 @@ impl Piece {
                  may be missing. For a copy, --resume adds them",
                 Overtaking::MAX_MOVES
             );
-            return Some(Gap::at(self.snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text));
+            return Some(Gap::at(self.snapshot.partition.name.topic.as_ref(), Cause::Deleted, text));
         }
         // After a gap at the old end, the cursor has passed the next batch without showing it.
         if self.cursor.next > self.cursor.end {
@@ -176,13 +192,22 @@ impl Piece {
 
     /// Returns the next offsets that have to be read without a break.
     pub(super) fn next_wanted(&self) -> Range<Offset> {
-        self.skips().first_outside(self.offsets())
+        self.skips().first_outside(self.cursor.next..self.expected_end().unwrap_or(self.cursor.end))
+    }
+
+    /// Returns the offset behind the first record that is later than the period, until that is read. The search may end there.
+    fn expected_end(&self) -> Option<Offset> {
+        let end = self.late.as_ref()?.beyond.start.next();
+        (end < self.cursor.end && self.skips().count_outside(self.cursor.next.min(end)..end) > 0)
+            .then_some(end)
     }
 
     /// Counts the offsets that have to be read up to the current end of the log.
     pub(crate) fn count_wanted(&self) -> u64 {
         let Range { start, end } = self.offsets();
         let end = if end == NO_END { self.snapshot.end().unwrap_or(start) } else { end };
+        // A search for late records is short, whatever the log has behind it.
+        let end = self.late.as_ref().map_or(end, |late| late.beyond.start.max(start).min(end));
         self.skips().count_outside(start..end)
     }
 
@@ -199,15 +224,18 @@ impl Piece {
         let (mut rest, mut first_place) = (Some(self), None);
         std::iter::from_fn(move || {
             let mut piece = rest.take()?;
-            let (wanted, bytes) = (piece.next_wanted().start..piece.cursor.end, size.bytes().min(most_bytes));
+            let (end, bytes) = (piece.cursor.end, size.bytes().min(most_bytes));
+            // One piece has to read all that lies beyond a period, to know where to stop.
+            let wanted = piece.next_wanted().start..piece.late.as_ref().map_or(end, |late| late.beyond.start);
             if let Some(PieceStart { offset, place }) =
                 next_cut(&segments, &wanted, first_place.as_ref(), bytes)
             {
                 tracing::trace!(%offset, "another piece begins");
                 first_place.clone_from(&place);
                 let overtaking = piece.overtaking.take();
+                let late = piece.late.as_ref().map(|late| Box::new(late.sequel()));
                 let next =
-                    rest.insert(Self { start: piece.start, overtaking, ..piece.window(offset..wanted.end) });
+                    rest.insert(Self { start: piece.start, overtaking, late, ..piece.window(offset..end) });
                 next.cursor.start = piece.cursor.start;
                 if let Some((segment, start)) = place {
                     next.cursor.begin_at(segment, start);
@@ -251,17 +279,22 @@ impl Piece {
             stored_records: 0,
             gaps: Vec::new(),
         };
-        let _horizon = self.snapshot.partition.read_ahead_until(self.limit);
+        let expected_end = self.expected_end();
+        let _horizon = self.snapshot.partition.read_ahead_until(expected_end.unwrap_or(self.limit));
         let shared = self.snapshot.shared.clone();
         let read = shared.with_workspace(|workspace| self.read(work, workspace, &mut turn));
-        match read.and_then(|()| Ok(self.gaps_at_end(W::DONE)?)) {
+        let passed = from..self.cursor.next.min(self.cursor.end);
+        let gaps = |()| Ok([self.snapshot.gaps_of_left_out(&passed)?, self.gaps_at_end(W::DONE)?].concat());
+        match read.and_then(gaps) {
             Ok(gaps) => turn.gaps.extend(gaps),
             Err(error) => turn.gaps.extend(self.recover(&error, W::DONE)),
         }
         turn.offsets.end = self.cursor.next.min(self.cursor.end).max(from);
         self.cursor.expected_bytes = turn.read_bytes;
-        // After skipped offsets, the source has to be told again.
-        self.turn_bytes = (self.next_wanted().start <= self.cursor.next).then_some(turn.read_bytes);
+        // After skipped offsets, and beyond a period, the source has to be told again.
+        let is_announced =
+            self.next_wanted().start <= self.cursor.next && self.expected_end() == expected_end;
+        self.turn_bytes = is_announced.then_some(turn.read_bytes);
         turn
     }
 
@@ -279,7 +312,8 @@ impl Piece {
         turn: &mut Turn<W::Output>,
     ) -> Result<(), ViewError> {
         if self.is_outdated {
-            self.snapshot = self.snapshot.view().snapshot(self.snapshot.isolation())?;
+            let now = self.snapshot.view().snapshot(self.snapshot.isolation())?;
+            self.snapshot = if self.cursor.end == NO_END { now.following() } else { now };
             self.is_outdated = false;
         }
         let end = self.cursor.end;
@@ -300,6 +334,11 @@ impl Piece {
                 self.cursor.go_back_to(rest);
                 return Ok(());
             }
+            if let Some(found) = self.late.as_ref().and_then(|late| late.found()) {
+                (self.cursor.end, self.limit) = (found, found);
+                self.progress = Progress::Done;
+                return Ok(());
+            }
             let is_at_next_piece = self.cursor.next == end && stop == Stop::NextSegment && !self.is_last;
             if matches!(stop, Stop::End | Stop::Limit) || self.cursor.next > last_wanted || is_at_next_piece {
                 self.progress = Progress::Done;
@@ -307,7 +346,9 @@ impl Piece {
             // The next answer of a cluster arrives while the other partitions have their turns.
             // But if the previous turn has taken the answer's last batch, an empty turn would stop a merge for one more round.
             let needs_answer = stop == Stop::NextSegment && turn.read_bytes > 0 || self.cursor.next > last;
-            if !self.is_open() || is_full(work, turn) || self.is_fetched() && needs_answer {
+            // A bucket is read ahead only up to the horizon of the turn.
+            let is_beyond = self.late.is_some() && self.cursor.next > last;
+            if !self.is_open() || is_full(work, turn) || is_beyond || self.is_fetched() && needs_answer {
                 return Ok(());
             }
         }
@@ -339,6 +380,12 @@ impl Piece {
                         return Ok(None);
                     }
                     turn.last_batch = Some(LastBatch::of(&batch.header));
+                    if let Some(late) = &mut self.late
+                        && late.pass(reader, batch, &mut workspace.decoder)?
+                    {
+                        return Ok(None);
+                    }
+                    let reader = &reader.clone().during(self.period);
                     work.add(
                         InBatch { lane: self.lane, reader, batch, position, end, workspace },
                         &mut turn.output,
@@ -346,10 +393,9 @@ impl Piece {
                 };
                 let damage = collecting_keys(self.collector.as_deref_mut(), reader, batch, workspace, add)?;
                 let has_many_keys = self.collector.as_ref().is_some_and(|collector| collector.is_full());
-                Ok(Taken {
-                    damage,
-                    is_enough: batch.header.last_offset >= last || is_full(work, turn) || has_many_keys,
-                })
+                let is_last = batch.header.last_offset >= last
+                    || self.late.as_ref().is_some_and(|late| late.found().is_some());
+                Ok(Taken { damage, is_enough: is_last || is_full(work, turn) || has_many_keys })
             });
         self.hand_keys_over(stop.is_ok() && self.cursor.gaps.is_empty());
         turn.gaps.append(&mut self.cursor.gaps);
@@ -383,6 +429,12 @@ impl Piece {
             let text = format!(
                 "the log was truncated while it was being {done}, and no longer reaches offset {end}"
             );
+            return Ok(vec![self.gap(Cause::Unreadable, next..end, text)]);
+        }
+        // The plan didn't know of the log's first open transaction, and other threads have read on behind it.
+        if !self.is_last && next < end && self.snapshot.bound() < end {
+            self.progress = Progress::Failed;
+            let text = format!("not {done} from offset {next}, since a transaction is open there");
             return Ok(vec![self.gap(Cause::Unreadable, next..end, text)]);
         }
         if !self.is_last || std::mem::replace(&mut self.is_end_checked, true) {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::catalog::Tree;
+use crate::format::record::TimestampType;
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::Ranges;
@@ -13,11 +14,13 @@ use crate::log::source::live::Detail;
 use crate::opened::source::Opened;
 use crate::opened::topic_gaps::{self, AskedRange};
 use crate::reader::bounds::Bound;
+use crate::reader::late::Beyond;
 use crate::reader::overtaking::Overtaking;
 use crate::reader::piece::{NO_END, Piece};
 use crate::threads::side_by_side::Crew;
-use crate::units::Offset;
+use crate::units::{Offset, Period, Timestamp};
 use crate::view::find::key_search::KeySearch;
+use crate::view::find::period_end::PeriodSearch;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -30,6 +33,8 @@ pub(crate) struct Wanted {
     pub(crate) passes_open_transactions: bool,
     pub(crate) from: Option<Bound>,
     pub(crate) to: Option<Bound>,
+    /// Selects records by their timestamps. Without it, a time in `from` or `to` is only a position.
+    pub(crate) period: Option<Period>,
     /// The caller may need only a few of these records. Then a tiered store is spared the requests for its other uploads.
     pub(crate) few: Option<Few>,
 }
@@ -44,8 +49,12 @@ pub(crate) enum Few {
 /// The offsets to read of one partition.
 pub(crate) struct Plan {
     pub(crate) snapshot: Snapshot,
-    /// The wanted offsets that the log has now.
+    /// The wanted offsets that the log has now. Late records of `period` may follow.
     pub(crate) offsets: Range<Offset>,
+    /// Pieces show no record outside it.
+    pub(crate) period: Option<Period>,
+    /// The offsets that may have those late records. A piece reads them too, but a window doesn't.
+    pub(crate) beyond: Option<Beyond>,
     /// The wanted end, which may lie beyond the log.
     pub(crate) limit: Offset,
     /// `None` if the end is fixed, as when the user has named it.
@@ -83,7 +92,7 @@ fn plan_after(
     }
     let mut by_detail: Vec<(Detail, Vec<&Partition>)> = Vec::new();
     for one in wanted {
-        for detail in one.from.into_iter().chain(one.to).map(Bound::detail).chain([one.isolation.detail()]) {
+        for detail in one.bounds().map(Bound::detail).chain([one.isolation.detail()]) {
             match by_detail.iter_mut().find(|(known, _)| *known == detail) {
                 Some((_, partitions)) => partitions.push(&one.view.partition),
                 None => by_detail.push((detail, vec![&one.view.partition])),
@@ -96,7 +105,7 @@ fn plan_after(
         let failed =
             |error: LogError| Gap::at(one.view.partition.origin.path(), Cause::Unreadable, error.to_string());
         wait(&one.view.partition).map_err(failed)?;
-        let mut plan = one.plan(&tree).map_err(failed)?;
+        let mut plan = one.plan(&tree, wanted.len()).map_err(failed)?;
         if let Some(run) = opened.source.backup()
             && one.begins_before_log(&plan).map_err(failed)?
             && run.lacks_older_records(&one.view.partition.name)
@@ -107,8 +116,7 @@ fn plan_after(
     };
     let mut plans = Vec::new();
     // After `DeleteRecords`, a broker's answer about a time is checked with requests for that one partition.
-    let has_time =
-        |one: &Wanted| one.from.into_iter().chain(one.to).any(|bound| matches!(bound, Bound::Time(_)));
+    let has_time = |one: &Wanted| one.bounds().any(|bound| matches!(bound, Bound::Time(_)));
     let may_wait =
         opened.source.read_cost().is_far() && !opened.source.has_far_files() && wanted.iter().any(has_time);
     let crew = if may_wait { Crew::FOR_REQUESTS } else { super::rounds::crew(opened, wanted.len()) };
@@ -116,17 +124,79 @@ fn plan_after(
         plans.push(plan);
         Ok::<(), Infallible>(())
     });
+    if let (Some(gap), Some(Ok(first))) = (start_beyond_all_ends(wanted), plans.first_mut()) {
+        first.gaps.push(gap);
+    }
+    note_late_start(wanted, &mut plans);
+    add_hanging_transactions(opened, &mut plans);
     plans
+}
+
+/// Says where a log begins, if retention may have deleted records of the period. It names only the first such log.
+fn note_late_start(wanted: &[Wanted], plans: &mut [Result<Plan, Gap>]) {
+    let begins_with_log = |plan: &&mut Plan| {
+        let Range { start, end } = plan.offsets;
+        Offset(0) < start
+            && start < end
+            && plan.snapshot.partition.log_start().is_ok_and(|first| first == start)
+    };
+    let from_a_time = wanted.iter().zip(plans).filter(|(one, _)| matches!(one.from, Some(Bound::Time(_))));
+    if let Some(plan) = from_a_time.filter_map(|(_, plan)| plan.as_mut().ok()).find(begins_with_log) {
+        let text = format!(
+            "the log begins at offset {}, so any earlier records of the period are deleted",
+            plan.offsets.start
+        );
+        plan.gaps.push(Gap::at(plan.snapshot.partition.origin.path(), Cause::Unexplained, text));
+    }
+}
+
+fn add_hanging_transactions(opened: &Opened, plans: &mut [Result<Plan, Gap>]) {
+    let is_committed = |plan: &&mut Plan| plan.snapshot.isolation() == Isolation::ReadCommitted;
+    let plans = Vec::from_iter(plans.iter_mut().flatten().filter(is_committed));
+    let faults =
+        opened.hanging_transactions(&Vec::from_iter(plans.iter().map(|plan| (&*plan.snapshot, plan.limit))));
+    plans.into_iter().zip(faults).for_each(|(plan, fault)| plan.gaps.extend(fault));
+}
+
+/// Returns the fault if no partition reaches the one start offset that all have. Partitions differ in length, so a few may not.
+fn start_beyond_all_ends(wanted: &[Wanted]) -> Option<Gap> {
+    let first = wanted.first()?;
+    let Some(Bound::Offset(from)) = first.from else { return None };
+    let end_before_start = |one: &Wanted| {
+        (one.from == first.from).then(|| one.view.partition.log_end().ok())?.filter(|end| *end < from)
+    };
+    let last_end = wanted.iter().try_fold(Offset(0), |last, one| Some(last.max(end_before_start(one)?)))?;
+    let advice = match Bound::Offset(from).offset_like_time() {
+        Some(_) => format!("if it is a timestamp, write @{from}"),
+        None => "a date is written as 2026-11-28".to_owned(),
+    };
+    let text = format!("offset {from} is past the log end offset, which is at most {last_end}; {advice}");
+    Some(Gap::at(first.view.partition.name.topic.as_ref(), Cause::OutOfRange, text))
 }
 
 impl Wanted {
     /// All records of a partition.
     pub(crate) const fn all(view: Arc<PartitionView>, isolation: Isolation) -> Self {
-        Self { view, isolation, passes_open_transactions: false, from: None, to: None, few: None }
+        Self {
+            view,
+            isolation,
+            passes_open_transactions: false,
+            from: None,
+            to: None,
+            period: None,
+            few: None,
+        }
+    }
+
+    /// The records that `--from` and `--to` select.
+    pub(crate) fn between(view: Arc<PartitionView>, isolation: Isolation, range: [Option<Bound>; 2]) -> Self {
+        let [from, to] = range;
+        Self { from, to, period: Bound::period(range), ..Self::all(view, isolation) }
     }
 
     /// The records that a restore would take.
     pub(crate) fn committed(view: &Arc<PartitionView>) -> Self {
+        view.log_transactions().scan_for_job();
         Self { passes_open_transactions: true, ..Self::all(view.clone(), Isolation::ReadCommitted) }
     }
 
@@ -135,24 +205,39 @@ impl Wanted {
         Ok(if self.passes_open_transactions { snapshot.past_open_transactions() } else { snapshot })
     }
 
-    fn plan(&self, tree: &Tree) -> Result<Plan, LogError> {
+    fn bounds(&self) -> impl Iterator<Item = Bound> {
+        let end = self.end_of_period().map(Bound::Time).filter(|end| Some(*end) != self.to);
+        self.from.into_iter().chain(self.to).chain(end)
+    }
+
+    fn end_of_period(&self) -> Option<Timestamp> {
+        self.period.map(|period| period.to).filter(|end| *end < Period::ALL.to)
+    }
+
+    /// `partitions` is the number of those in the query.
+    fn plan(&self, tree: &Tree, partitions: usize) -> Result<Plan, LogError> {
         // The watch has to begin before the end is taken, or it would miss a compaction in between.
         let may_go_on = self.to.is_none() && !self.passes_open_transactions;
         let overtaking = may_go_on.then(|| Overtaking::watch(&self.view.partition));
         let snapshot = self.snapshot()?;
         let from = self.from.map_or(Ok(Offset(0)), |from| from.offset(&snapshot))?;
         let limit = match self.to {
+            Some(Bound::Time(_)) if self.period.is_some() => NO_END,
             // Lost records behind the log may be older than a time that no record reaches.
             Some(Bound::Time(time)) => snapshot.first_at(time)?.unwrap_or(NO_END),
             Some(bound @ (Bound::Offset(_) | Bound::Commit(_))) => bound.offset(&snapshot)?,
             Some(Bound::Latest) | None => NO_END,
         };
         let Range { start: from, end: limit } = self.narrowed(&snapshot, from..limit)?;
-        if snapshot.partition.compare_uploads(from.plus(-1)..limit)? {
-            return self.plan(tree);
+        let (limit, beyond) = self.beyond(&snapshot, limit, partitions)?;
+        let end = beyond.as_ref().map_or(limit, |beyond| beyond.offsets.start);
+        // A search that may stop early must not cost a request for each later upload.
+        let is_bounded = beyond.as_ref().is_some_and(|beyond| beyond.search.is_some());
+        if snapshot.partition.compare_uploads(from.plus(-1)..if is_bounded { end.next() } else { limit })? {
+            return self.plan(tree, partitions);
         }
         let start = snapshot.start()?;
-        let offsets = start.max(from)..snapshot.end()?.min(limit);
+        let offsets = start.max(from)..snapshot.end()?.min(end);
         let mut asked = AskedRange {
             offsets: from..limit,
             since: None,
@@ -166,15 +251,40 @@ impl Wanted {
         let mut gaps = topic_gaps::known_before(tree, &snapshot, &asked)?;
         gaps.extend(self.doubt_about_bounds(&snapshot)?);
         gaps.extend(self.doubt_about_offsets(&snapshot)?);
-        if let Some(Bound::Time(time)) = self.to {
+        if let (Some(Bound::Time(time)), None) = (self.to, self.period) {
             gaps.extend(snapshot.unsearched_uploads(time)?);
         }
-        if offsets.is_empty() && !asked.offsets.is_empty() {
+        if offsets.is_empty() && beyond.is_none() && !asked.offsets.is_empty() {
             gaps.extend(snapshot.gaps_after(&asked.offsets)?);
         }
         let overtaking = overtaking.filter(|_| limit == NO_END);
         // The listing would keep segments in memory until all partitions are read.
-        Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, overtaking, gaps, key_search: None })
+        let plan = Plan::of(snapshot.listed_anew(), offsets, limit);
+        Ok(Plan { period: self.period, beyond, overtaking, gaps, ..plan })
+    }
+
+    /// Returns the offsets below `limit` that may have late records of the period. If none can be late, it lowers the limit instead.
+    fn beyond(
+        &self,
+        snapshot: &Snapshot,
+        limit: Offset,
+        partitions: usize,
+    ) -> Result<(Offset, Option<Beyond>), LogError> {
+        let later = self.end_of_period().map(|time| snapshot.first_at(time)).transpose()?.flatten();
+        let Some((period, later)) = self.period.zip(later.filter(|later| *later < limit)) else {
+            return Ok((limit, None));
+        };
+        let search = PeriodSearch::new(snapshot, period, partitions);
+        // A search finds that out by itself, without a request.
+        if search.is_none()
+            && !snapshot.scope.exact_periods
+            && let Some(batch) = snapshot.partition.find(later)?
+            && batch.header.timestamp_type == TimestampType::LogAppendTime
+            && !batch.header.is_control
+        {
+            return Ok((later, None));
+        }
+        Ok((limit, Some(Beyond { offsets: later..snapshot.end()?.min(limit), search })))
     }
 
     fn narrowed(
@@ -183,7 +293,7 @@ impl Wanted {
         Range { start, end }: Range<Offset>,
     ) -> Result<Range<Offset>, LogError> {
         let is_store = snapshot.is_in_far_store()?;
-        Ok(match self.few.filter(|_| is_store) {
+        Ok(match self.few.filter(|_| is_store && self.period.is_none()) {
             Some(Few::First(count)) => {
                 let next = snapshot.nth_at(start, count)?;
                 start..next.map_or(end, |next| next.min(end))
@@ -206,10 +316,9 @@ impl Wanted {
         }
     }
 
-    /// Kafka's own tools take times as bare numbers. As an offset, such a number chooses all records or none.
+    /// Kafka's own tools take times as bare numbers. As the end offset, such a number chooses all records.
     fn doubt_about_offsets(&self, snapshot: &Snapshot) -> Result<Option<Gap>, LogError> {
-        let mut bounds = self.from.into_iter().chain(self.to);
-        let Some(offset) = bounds.find_map(Bound::offset_like_time) else { return Ok(None) };
+        let Some(offset) = self.to.and_then(Bound::offset_like_time) else { return Ok(None) };
         let is_far_beyond = (1..offset.0 / 2).contains(&snapshot.end()?.0);
         let text =
             format!("offset {offset} is far past the log end offset; if it is a timestamp, write @{offset}");
@@ -224,9 +333,11 @@ impl Wanted {
             {
                 "the group has no committed offset in some partitions, so all their records count as unread"
             }
-            (Some(Bound::Offset(from)), _) => return snapshot.deleted_start(from),
+            // Offset 0 is the usual way to say `earliest`.
+            (Some(Bound::Offset(from @ Offset(1..))), _) => return snapshot.deleted_start(from),
             (Some(Bound::Commit(Some(commit))), _) if commit < snapshot.start()? => {
-                "retention has deleted records that the group has not read"
+                let text = "retention has deleted records that the group has not read";
+                return Ok(Some(Gap::at(snapshot.partition.name.topic.as_ref(), Cause::OutOfRange, text)));
             }
             (Some(Bound::Commit(Some(commit))), _) if commit > snapshot.partition.log_end()? => {
                 "a committed offset of the group is past the log end offset"
@@ -238,6 +349,37 @@ impl Wanted {
 }
 
 impl Plan {
+    /// All records with these offsets.
+    pub(crate) const fn of(snapshot: Snapshot, offsets: Range<Offset>, limit: Offset) -> Self {
+        Self {
+            snapshot,
+            offsets,
+            period: None,
+            beyond: None,
+            limit,
+            overtaking: None,
+            gaps: Vec::new(),
+            key_search: None,
+        }
+    }
+
+    /// Returns the offsets that a piece may read.
+    pub(crate) fn searched(&self) -> Range<Offset> {
+        self.offsets.start..self.beyond.as_ref().map_or(self.offsets.end, |beyond| beyond.offsets.end)
+    }
+
+    /// Leaves out the offsets from `end` on.
+    pub(crate) fn end_at(&mut self, end: Offset) {
+        if end < self.searched().end {
+            self.offsets.end = self.offsets.end.min(end);
+            self.limit = end;
+            self.beyond.take_if(|beyond| {
+                beyond.offsets.end = end;
+                beyond.offsets.is_empty()
+            });
+        }
+    }
+
     /// See [`Piece::skips`].
     pub(crate) fn skips(&self) -> &Ranges {
         self.key_search.as_ref().map_or(Ranges::NONE, |search| &search.skips)
@@ -255,9 +397,23 @@ impl Plan {
     }
 
     /// Returns the piece that reads the offsets; `None` if there are none.
-    pub(crate) fn into_piece(self, lane: usize) -> Option<Piece> {
-        (!self.offsets.is_empty())
-            .then(|| Piece::new(lane, self.snapshot, self.offsets, self.limit).searching(self.key_search))
+    pub(crate) fn into_piece(mut self, lane: usize) -> Option<Piece> {
+        self.take_from(lane, self.offsets.start)
+    }
+
+    /// Returns the piece that reads only the offsets beyond the period.
+    pub(super) fn take_beyond(&mut self, lane: usize) -> Option<Piece> {
+        self.take_from(lane, self.offsets.end.max(self.offsets.start))
+    }
+
+    fn take_from(&mut self, lane: usize, start: Offset) -> Option<Piece> {
+        let offsets = start..self.searched().end;
+        let beyond = self.beyond.take();
+        (!offsets.is_empty()).then(|| self.piece(lane, offsets, self.limit).searching_beyond(beyond))
+    }
+
+    fn piece(&self, lane: usize, offsets: Range<Offset>, limit: Offset) -> Piece {
+        Piece::new(lane, self.snapshot.clone(), offsets, limit).choosing(self.period, self.key_search.clone())
     }
 
     /// Like [`Self::into_piece`], but an open end moves if the cleaner [overtakes](super::overtaking) the reader.
@@ -277,13 +433,13 @@ impl Plan {
 
     /// Returns a piece that reads only some of the offsets.
     pub(crate) fn window(&self, lane: usize, offsets: Range<Offset>) -> Piece {
-        Piece::new(lane, self.snapshot.clone(), offsets.clone(), offsets.end)
-            .searching(self.key_search.clone())
+        self.piece(lane, offsets.clone(), offsets.end)
     }
 
     /// Returns a piece that goes on with new records.
     pub(crate) fn into_endless_piece(self, lane: usize) -> Piece {
-        Piece::new(lane, self.snapshot, self.offsets.start..NO_END, NO_END).searching(self.key_search)
+        let following = Self { snapshot: self.snapshot.following(), ..self };
+        following.piece(lane, following.offsets.start..NO_END, NO_END)
     }
 }
 

@@ -87,6 +87,7 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
             // Only now have the other threads read all earlier parts of the log.
             piece.release_passed();
             turn.gaps.extend(piece.go_on_if_overtaken());
+            turn.gaps.extend(piece.judge_late_records());
             warnings.give();
             receiver.take(&piece, turn).map_err(Some)?;
             if receiver.is_done() {

@@ -83,7 +83,8 @@ impl fmt::Debug for Topics {
 }
 
 impl Selection<'_> {
-    /// Begins each partition at an offset or a time, like `--from`: `4711`, `last-1h` or `2026-11-28T10:05`.
+    /// Begins each partition at an offset or a time, like `--from`: `4711`, `last-1h` or `2026-11-28T10:05`. A time selects
+    /// each record by its own timestamp.
     ///
     /// # Errors
     /// If the text is neither.
@@ -152,7 +153,7 @@ impl Selection<'_> {
                 continue;
             }
             let isolation = opened.of_topic(&view.partition.name.topic).options.isolation;
-            wanted.push(Wanted { from: self.from, to: self.to, ..Wanted::all(view, isolation) });
+            wanted.push(Wanted::between(view, isolation, [self.from, self.to]));
         }
         let mut pieces = Vec::new();
         for (lane, plan) in plan::plan(opened, &wanted).into_iter().enumerate() {
@@ -169,8 +170,7 @@ impl Selection<'_> {
 
     fn note(&self, gaps: impl IntoIterator<Item = Gap>, outcome: &mut Outcome) -> Result<(), Error> {
         for gap in gaps {
-            let lacks_records = gap.is_fault() || gap.cause() == Cause::AbsentPartition;
-            if lacks_records && !self.skips_gaps
+            if gap.is_fault() && !self.skips_gaps
                 || self.topics.opened.of_topic(self.topic()).scope().fails_at(&gap)
             {
                 return Err(Error::of_gap(gap));

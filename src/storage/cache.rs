@@ -3,13 +3,14 @@
 //! | content | where | option for the limit |
 //! |---|---|---|
 //! | measurements and key indexes, see `log/sidecar.rs` | files in `CACHE` | `cache_limit` |
-//! | the batches of clusters, ranges of objects, unpacked tar files | files below `CACHE/clusters`, or parts of a temporary file | `unpack_limit` |
+//! | the batches of clusters, ranges of objects, unpacked tar files | parts of a temporary file, or with `cache=on` files below `CACHE/clusters` | `unpack_limit` |
 //!
 //! Each content has its own [`DiskCache`], so that a large download doesn't evict all measurements. Later processes find the entries
 //! that have a name. Any entry may be evicted or deleted at any time, and its owner then makes it again. Files are never synced, so
 //! an owner has to check the bytes that an earlier process has left.
 //!
-//! With `-o cache=off`, no entry has a name, and fetched bytes stay in memory until a reader needs more than that holds.
+//! Records get a name only with [`Lifetime::Lasting`]. Bytes that no disk takes stay in memory, so a full disk fails no read. With
+//! `-o cache=off`, fetched bytes stay in memory until a reader needs more than that holds.
 
 pub(crate) mod contents;
 mod eviction;
@@ -23,7 +24,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -34,16 +35,20 @@ use crate::format::crc32c::Crc32c;
 use crate::storage::cache::contents::{FETCHED, Label};
 use crate::storage::cache::eviction::{Content, EXTENSION, WITH_HOLES};
 use crate::storage::cache::place::{BLOCK_BYTES, HeldPlaces, Place, Places, WRITE_BYTES, write_at};
-use crate::storage::cache::room::{Room, create_temporary, nameless_in};
+use crate::storage::cache::room::{
+    Lifetime, Room, create_temporary, free_in, nameless_in, nameless_with_space,
+};
 
 /// Leaves room for connections and other files within the usual limit of 1024 descriptors.
 const MAX_OPEN: usize = 256;
-/// The limit for entries without a name. The directory for temporary files may be in memory.
+/// The limit for the temporary file beside named entries, and in the directory for temporary files, which may be in memory.
 const MAX_NAMELESS_BYTES: u64 = 512 << 20;
 /// Each write to such an entry is remembered, and a follower makes many small ones.
 const MAX_NAMELESS_WRITES: usize = 2 << 20;
-/// The limit while the cache is off.
+/// The limit for the entries in memory.
 const MAX_MEMORY_BYTES: u64 = 256 << 20;
+/// After so many new bytes, the entries that a scan has dropped are freed. The system then needn't write them to the disk.
+const FREEING_BYTES: u64 = 32 << 20;
 /// The type of a file system in memory.
 const TMPFS: FsWord = 0x0102_1994;
 /// A process that reads everything once may fill this part of the cache.
@@ -66,11 +71,14 @@ pub(crate) struct DiskCache {
     used_share: OnceLock<AtomicU64>,
     is_bypassed: AtomicBool,
     source: OnceLock<Label>,
-    /// The limit for the temporary file while the cache is off, once it is needed. `None` if it wouldn't be on a disk.
-    spool_limit: OnceLock<Option<u64>>,
+    /// Whether an evicted entry was needed again.
+    is_reread: AtomicBool,
+    /// The limit for the temporary file. With 0, entries without a name are in memory.
+    spool_limit: AtomicU64,
     open: Mutex<Places>,
     held: Mutex<HeldPlaces>,
-    nameless: Mutex<Places>,
+    in_spool: Mutex<Places>,
+    in_memory: Mutex<Places>,
     /// The temporary file, and its first unused position.
     spool: Mutex<Option<(Arc<File>, u64)>>,
 }
@@ -80,6 +88,7 @@ pub(crate) struct DiskCache {
 pub(crate) struct Entry {
     path: Option<PathBuf>,
     place: Mutex<Weak<Place>>,
+    may_grow: bool,
 }
 
 /// Says which entries [`DiskCache::hold`] keeps readable.
@@ -93,13 +102,15 @@ pub(crate) enum Holding {
 impl DiskCache {
     /// Creates the cache of the measurements in a directory.
     pub(crate) fn for_measurements(directory: &Path, limit_bytes: u64) -> Self {
-        let room = Mutex::new(Room { directories: vec![directory.to_owned()], limit_bytes });
+        let directories = vec![directory.to_owned()];
+        let room = Mutex::new(Room { directories, limit_bytes, lifetime: Lifetime::Lasting });
         Self { content: Content::Measurements, room, ..Self::default() }
     }
 
     /// Keeps entries in this room from now on.
     pub(crate) fn move_to(&self, room: Room) {
         *self.room.lock() = room;
+        self.capacity.store(0, Ordering::Relaxed);
     }
 
     /// Names the source of the entries for `topicfs cache`. Their paths have `id`.
@@ -109,21 +120,19 @@ impl DiskCache {
 
     /// Notes that an evicted entry was needed again. While the cache is off, new entries then go to the temporary file, which holds more.
     pub(crate) fn expect_rereading(&self) {
-        if self.is_off() && self.spool_limit.get().is_none() {
-            let is_on_disk = |file: &File| fstatfs(file).is_ok_and(|system| system.f_type != TMPFS);
-            let file = self.create_nameless().ok().filter(is_on_disk);
-            self.spool_limit.get_or_init(|| Some(eviction::free_in(fstatvfs(file?))? / 2));
+        if !self.is_reread.swap(true, Ordering::Relaxed) && self.is_off() {
             self.trim();
         }
     }
 
-    fn spool_limit(&self) -> Option<u64> {
-        self.spool_limit.get().copied().flatten().filter(|limit| *limit > MAX_MEMORY_BYTES)
-    }
-
-    /// Whether no entry may outlive the process.
+    /// Whether records stay off the disk for as long as the memory will do.
     pub(crate) fn is_off(&self) -> bool {
         self.room.lock().directories.is_empty()
+    }
+
+    /// Whether later processes may find the entries of this one.
+    pub(crate) fn is_lasting(&self) -> bool {
+        self.root().is_some()
     }
 
     /// Returns how many bytes can be expected to stay in the cache.
@@ -149,19 +158,15 @@ impl DiskCache {
     /// Counts an entry towards the share. Returns whether there is room to save it under a name.
     pub(crate) fn take_share(&self, len: u64) -> bool {
         let add = |used: &AtomicU64| used.fetch_add(len.max(MIN_SHARE_BYTES), Ordering::Relaxed) + len;
-        !self.is_bypassed.load(Ordering::Relaxed)
+        self.is_lasting()
             && self.used_share.get().is_none_or(|used| add(used) <= self.capacity() / SCAN_SHARE)
     }
 
     /// Returns the directory of named entries. The one for temporary files is shared with other users, so it has none.
     fn root(&self) -> Option<PathBuf> {
-        let first = self
-            .room
-            .lock()
-            .directories
-            .first()
-            .filter(|_| !self.is_bypassed.load(Ordering::Relaxed))
-            .cloned();
+        let room = self.room.lock();
+        let has_names = room.lifetime == Lifetime::Lasting && !self.is_bypassed.load(Ordering::Relaxed);
+        let first = room.directories.first().filter(|_| has_names).cloned();
         match self.content {
             Content::Measurements => first,
             Content::Batches => {
@@ -196,7 +201,7 @@ impl DiskCache {
         let bytes = share_buffer(buffer, used);
         self.take_share(len);
         let place = self.keep_open(file, len);
-        Some((Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) }, bytes))
+        Some((Entry::named(path, &place), bytes))
     }
 
     /// Like [`Self::load`], for a caller that knows the length and the CRC-32C of the bytes. `None` if they differ.
@@ -209,7 +214,7 @@ impl DiskCache {
             sum = sum.and(&piece[..read]);
         }
         let place = (sum.value() == checksum).then(|| self.keep_open(file, len))?;
-        Some(Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) })
+        Some(Entry::named(path, &place))
     }
 
     /// Deletes a named entry.
@@ -218,10 +223,7 @@ impl DiskCache {
     }
 
     /// Saves bytes under a name, or without one if that fails. The same name must always stand for the same bytes.
-    ///
-    /// # Errors
-    /// If no directory can take the bytes.
-    pub(crate) fn save(&self, folder: &Path, name: &str, bytes: &Bytes) -> io::Result<Entry> {
+    pub(crate) fn save(&self, folder: &Path, name: &str, bytes: &Bytes) -> Entry {
         let Some(path) = self.path(folder, name) else { return self.set_aside(bytes, 0) };
         let written = write_file(&path, bytes).or_else(|error| {
             if error.kind() != io::ErrorKind::StorageFull {
@@ -242,7 +244,7 @@ impl DiskCache {
         let place = self.keep_open(file, bytes.len() as u64);
         self.label();
         self.count_added(bytes.len() as u64);
-        Ok(Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) })
+        Entry::named(path, &place)
     }
 
     /// Fills a temporary file with `write`, and renames it to `path`. So a reader never sees a part of it.
@@ -267,7 +269,7 @@ impl DiskCache {
 
     /// Returns the most bytes that one file may take. Like the whole cache, it leaves half of the free space to others.
     pub(crate) fn room_for_one(&self) -> u64 {
-        let free = self.create_nameless().ok().and_then(|file| eviction::free_in(fstatvfs(file)));
+        let free = self.create_nameless().ok().and_then(|file| free_in(fstatvfs(file)));
         let limit = self.room.lock().limit_bytes;
         // Older entries can make room, too.
         free.map_or(limit, |free| limit.min(free / 2)).max(self.root().map_or(0, |_| self.capacity()))
@@ -308,44 +310,49 @@ impl DiskCache {
     }
 
     /// Keeps bytes without a name. The entry can grow to `room` bytes by [`Self::append`].
-    ///
-    /// # Errors
-    /// If no directory can take the bytes.
-    pub(crate) fn set_aside(&self, bytes: &Bytes, room: u64) -> io::Result<Entry> {
-        if self.is_off() && self.spool_limit().is_none() {
-            let place = Arc::new(Place::in_memory(bytes, room));
-            self.keep_nameless(&place, bytes.len());
-            return Ok(Entry { path: None, place: Mutex::new(Arc::downgrade(&place)) });
+    pub(crate) fn set_aside(&self, bytes: &Bytes, room: u64) -> Entry {
+        let place = self.write_to_spool(bytes, room).unwrap_or_else(|| Place::in_memory(bytes, room));
+        let place = Arc::new(place);
+        // A place without an entry may be freed at once, so the entry comes first.
+        let entry = Entry { path: None, place: Mutex::new(Arc::downgrade(&place)), may_grow: room > 0 };
+        self.keep_nameless(&place, bytes.len() as u64);
+        entry
+    }
+
+    fn write_to_spool(&self, bytes: &[u8], room: u64) -> Option<Place> {
+        if self.spool_limit() == 0 {
+            return None;
         }
-        let reserved = room.max(bytes.len() as u64).next_multiple_of(BLOCK_BYTES);
-        let place = self.reserve(reserved).map(Arc::new);
-        let written = place.and_then(|place| self.write_nameless(&place, bytes, 0).map(|()| place));
-        let place = written.map_err(|error| {
-            io::Error::new(
-                error.kind(),
-                format!("{error}; choose another directory with -o cache_dir=DIR, or use -o cache=off"),
-            )
-        })?;
-        Ok(Entry { path: None, place: Mutex::new(Arc::downgrade(&place)) })
+        let place = self.reserve(room.max(bytes.len() as u64).next_multiple_of(BLOCK_BYTES));
+        let written = place.and_then(|place| place.append(bytes, 0).map(|()| place));
+        written.inspect_err(|error| tracing::debug!(%error, "fetched records stay in memory")).ok()
     }
 
     /// Writes more bytes to an entry without a name. Returns false if it is gone, or has no room for them.
     pub(crate) fn append(&self, entry: &Entry, bytes: &[u8], position: u64) -> bool {
         let place = entry.place.lock().upgrade();
-        place.is_some_and(|place| self.write_nameless(&place, bytes, position).is_ok())
+        let grown = place.filter(|place| place.append(bytes, position).is_ok());
+        grown.inspect(|place| self.keep_nameless(place, bytes.len() as u64)).is_some()
     }
 
-    fn write_nameless(&self, place: &Arc<Place>, bytes: &[u8], position: u64) -> io::Result<()> {
-        place.append(bytes, position).map(|()| self.keep_nameless(place, bytes.len()))
+    fn spool_limit(&self) -> u64 {
+        // The first call measures the disk.
+        self.capacity().min(self.spool_limit.load(Ordering::Relaxed))
     }
 
-    fn nameless_limit(&self) -> u64 {
-        if self.is_off() { self.spool_limit().unwrap_or(MAX_MEMORY_BYTES) } else { MAX_NAMELESS_BYTES }
+    fn memory_limit(&self) -> u64 {
+        self.room.lock().limit_bytes.min(MAX_MEMORY_BYTES)
     }
 
-    fn keep_nameless(&self, place: &Arc<Place>, added: usize) {
-        let limit = self.capacity().min(self.nameless_limit());
-        self.nameless.lock().add(place, added as u64, limit, MAX_NAMELESS_WRITES);
+    fn keep_nameless(&self, place: &Arc<Place>, added: u64) {
+        let (places, limit) = match **place {
+            Place::Memory { .. } => (&self.in_memory, self.memory_limit()),
+            Place::File(_) | Place::Spool { .. } => (&self.in_spool, self.spool_limit()),
+        };
+        places.lock().add(place, added, limit, MAX_NAMELESS_WRITES);
+        if !self.is_lasting() {
+            self.count_added(added);
+        }
     }
 
     /// Writes the name of the source beside a new entry. `topicfs cache --clear` may have removed it since the last one.
@@ -360,13 +367,13 @@ impl DiskCache {
             None => (Arc::new(self.create_nameless()?), 0),
         };
         *spool = Some((file.clone(), position + reserved));
-        Ok(Place::Spool { file, position, reserved })
+        Ok(Place::Spool { file, position, reserved, used: Mutex::new(Instant::now()) })
     }
 
     /// Frees an entry in memory before its turn. The next download reuses its pages, which is faster than getting new ones.
     pub(crate) fn release(&self, entry: &Entry) {
         let place = entry.place.lock().upgrade().filter(|place| matches!(**place, Place::Memory { .. }));
-        place.inspect(|place| self.nameless.lock().remove(place));
+        place.inspect(|place| self.in_memory.lock().remove(place));
     }
 
     /// Opens an entry for reading. `None` if it is gone.
@@ -386,12 +393,14 @@ impl DiskCache {
             Holding::Any => self.open(entry),
             Holding::IfOpen => entry.place.lock().upgrade(),
         };
-        place.iter().filter(|_| entry.has_name()).for_each(|place| self.held.lock().add(place));
+        place.iter().filter(|_| entry.path.is_some()).for_each(|place| self.held.lock().add(place));
         place.is_some() || entry.exists()
     }
 
-    /// Closes the files of named entries if none was opened for this long, so that deleted ones free their disk space.
+    /// Closes the files of named entries if none was opened for this long, so that deleted ones free their disk space. Also frees
+    /// the unused entries without a name.
     pub(crate) fn close_after(&self, idle: Duration) {
+        self.free_unused();
         self.held.lock().release_after(idle * 2);
         let mut open = self.open.lock();
         if open.last_added.is_some_and(|added| added.elapsed() >= idle) {
@@ -407,7 +416,7 @@ impl DiskCache {
         place
     }
 
-    /// Counts a new file, and trims the cache if that is due.
+    /// Counts new bytes, and trims the cache if that is due.
     fn count_added(&self, len: u64) {
         let subtract = |left: u64| left.checked_sub(len.max(BLOCK_BYTES));
         if self.unchecked.try_update(Ordering::Relaxed, Ordering::Relaxed, subtract).is_err() {
@@ -418,23 +427,62 @@ impl DiskCache {
     /// Deletes the entries that were used longest ago, until the cache is within its limit.
     fn trim(&self) {
         let limit = self.room.lock().limit_bytes;
-        let nameless = self.nameless_limit();
-        let capacity =
-            self.root().map_or(limit.min(nameless), |root| eviction::trim(&root, self.content, limit));
+        let of_spool = match self.content {
+            Content::Batches => self.room_for_spool(self.free_unused()).min(limit),
+            Content::Measurements => 0,
+        };
+        let in_memory = self.memory_limit();
+        self.spool_limit.store(if of_spool < in_memory { 0 } else { of_spool }, Ordering::Relaxed);
+        let (capacity, most_unchecked) = match self.root() {
+            Some(root) => (eviction::trim(&root, self.content, limit), u64::MAX),
+            None => (of_spool.max(in_memory), FREEING_BYTES),
+        };
         self.capacity.store(capacity.max(1), Ordering::Relaxed);
-        self.unchecked.store(eviction::headroom(capacity), Ordering::Relaxed);
+        self.unchecked.store(eviction::headroom(capacity).min(most_unchecked), Ordering::Relaxed);
+    }
+
+    /// Frees the entries without a name that nobody needs. Returns the bytes that stay in the temporary file.
+    fn free_unused(&self) -> u64 {
+        let max_age = match self.room.lock().lifetime {
+            Lifetime::Process { max_age } => max_age,
+            Lifetime::Lasting => Duration::MAX,
+        };
+        self.in_memory.lock().free_unused(max_age);
+        self.in_spool.lock().free_unused(max_age)
+    }
+
+    /// Returns the most bytes for the temporary file, which has `used` now. It leaves half of the free space to others.
+    fn room_for_spool(&self, used: u64) -> u64 {
+        let half =
+            |file: File| free_in(fstatvfs(file)).map_or(u64::MAX, |free| used.saturating_add(free) / 2);
+        if self.is_off() {
+            let is_on_disk = |file: &File| fstatfs(file).is_ok_and(|system| system.f_type != TMPFS);
+            let file = self.is_reread.load(Ordering::Relaxed).then(|| self.create_nameless().ok()).flatten();
+            return file.filter(is_on_disk).map_or(0, half);
+        }
+        let is_whole_cache = !self.is_lasting() && !self.is_bypassed.load(Ordering::Relaxed);
+        let first = self.room.lock().directories.first().cloned();
+        let own = first.filter(|first| is_whole_cache && *first != std::env::temp_dir());
+        match own.and_then(|own| nameless_with_space(&own)) {
+            Some(file) => half(file),
+            None => self.create_nameless().map_or(0, half).min(MAX_NAMELESS_BYTES),
+        }
     }
 }
 
 impl Entry {
+    fn named(path: PathBuf, place: &Arc<Place>) -> Self {
+        Self { path: Some(path), place: Mutex::new(Arc::downgrade(place)), may_grow: false }
+    }
+
     /// Whether the entry's bytes are still there.
     pub(crate) fn exists(&self) -> bool {
         self.place.lock().strong_count() > 0 || self.path.as_ref().is_some_and(|path| path.exists())
     }
 
-    /// Whether later processes can find the entry. Such an entry never grows.
-    pub(crate) const fn has_name(&self) -> bool {
-        self.path.is_some()
+    /// Whether the entry has room for [`DiskCache::append`].
+    pub(crate) const fn may_grow(&self) -> bool {
+        self.may_grow
     }
 
     /// Deletes the entry's file, since its bytes are outdated.

@@ -12,16 +12,16 @@ pub enum ViewError {
     /// The log can't be read, or was replaced.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// There is damage, and the user has asked for an error in this case.
-    #[error("{file}: corrupt data before offset {offset}, and on_damage is error")]
+    /// The read has reached corrupt bytes or a hole.
+    #[error("{file}: corrupt or missing data before offset {offset}")]
     Damaged {
         /// The segment's name.
         file: String,
         /// The first offset after the damage.
         offset: Offset,
     },
-    /// The source lacks records, and the user has asked for an error in this case.
-    #[error("records may be missing, and on_damage is error: {0}")]
+    /// The source lacks records of the answer.
+    #[error("records may be missing: {0}")]
     Incomplete(Box<Gap>),
 }
 

@@ -20,18 +20,66 @@ pub struct Scope {
     pub up_to_high_watermark: bool,
     /// Also records below the log start offset, if they are still on disk.
     pub from_first_segment: bool,
-    /// Reads fail at damage instead of skipping it.
-    pub fail_on_damage: bool,
+    /// What a read does at a fault.
+    pub on_damage: OnDamage,
     /// A live cluster is read to its end for the late records of a period, no time index on a disk is used, and a tiered store
     /// is searched from its first segment.
     pub exact_periods: bool,
+    /// The search for the late records of a period is as short as possible, and never fails.
+    pub near_periods: bool,
 }
 
 impl Scope {
+    /// Whether a read fails at the first fault.
+    pub(crate) const fn stops_at_faults(self) -> bool {
+        matches!(self.on_damage, OnDamage::Error)
+    }
+
+    /// Whether the user accepts an answer that lacks records.
+    pub(crate) const fn skips_faults(self) -> bool {
+        matches!(self.on_damage, OnDamage::Skip)
+    }
+
+    /// Returns the scope of a path with `@salvaged`.
+    pub(crate) const fn salvaged(self) -> Self {
+        Self { on_damage: OnDamage::Skip, ..self }
+    }
+
     /// The offset before which readers stop, even if the log has more records.
     pub fn limit(self, partition: &Partition) -> Offset {
         let mark = self.up_to_high_watermark.then(|| partition.high_watermark()).flatten();
         mark.unwrap_or(Offset(i64::MAX))
+    }
+}
+
+/// Says what a read does where records are corrupt or missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum OnDamage {
+    /// The read goes on at the next valid record, and the command fails at its end.
+    #[default]
+    Report,
+    /// The read goes on at the next valid record, and succeeds.
+    Skip,
+    /// The read fails there.
+    Error,
+}
+
+impl OnDamage {
+    /// All names. The first one is the default.
+    pub const NAMES: &'static [&'static str] = &["report", "skip", "error"];
+
+    /// The name in options and configuration files.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Report => "report",
+            Self::Skip => "skip",
+            Self::Error => "error",
+        }
+    }
+
+    /// Returns the choice with this name.
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Report, Self::Skip, Self::Error].into_iter().find(|choice| choice.name() == name)
     }
 }
 
@@ -51,15 +99,15 @@ impl CorruptBytes {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Isolation {
     /// All records.
-    #[default]
     ReadUncommitted,
-    /// No records of aborted transactions, and no records from the first open transaction on.
+    /// No records of aborted or open transactions. A log that may go on ends before its first open transaction.
+    #[default]
     ReadCommitted,
 }
 
 impl Isolation {
     /// All names. The first one is the default.
-    pub const NAMES: &'static [&'static str] = &["read_uncommitted", "read_committed"];
+    pub const NAMES: &'static [&'static str] = &["read_committed", "read_uncommitted"];
 
     /// The name in options and configuration files.
     pub const fn name(self) -> &'static str {

@@ -74,7 +74,7 @@ fn from_and_to_take_offsets_and_times() {
                   done";
     run(&data, 0, script);
     assert!(
-        run(&data, 0, "topicfs copy --create --from 1795391861 data orders a none")
+        run(&data, 1, "topicfs copy --create --from 1795391861 data orders a none")
             .contains("copied 0 records")
     );
     assert!(run(&data, 2, "topicfs copy --from soon data orders a").contains("expected an offset"));
@@ -121,7 +121,7 @@ fn records_that_a_copy_lacks_are_named_and_give_status_1() {
     run(
         &data,
         0,
-        "topicfs copy --create -o isolation=read_uncommitted data payments b all; same 'data payments/0/log.jsonl' 'b all/0/log.jsonl'",
+        "topicfs copy --create -o isolation=read_uncommitted data payments b all; same 'data payments/0@uncommitted/log.jsonl' 'b all/0/log.jsonl'",
     );
     let log = "data/orders-0/00000000000000000000.log";
     for (name, position) in
@@ -137,7 +137,7 @@ fn records_that_a_copy_lacks_are_named_and_give_status_1() {
         for flag in ["--create", "--resume"] {
             assert!(run(&data, 1, &format!("topicfs copy {flag} data orders b {name}")).contains("checksum"));
         }
-        run(&data, 0, &format!("same 'data orders/*/log.jsonl' 'b {name}/*/log.jsonl'"));
+        run(&data, 0, &format!("same '-o on_damage=skip data orders/*/log.jsonl' 'b {name}/*/log.jsonl'"));
     }
     assert!(
         run(&data, 1, "rm -r data/orders-1; topicfs copy --create data orders b")

@@ -3,6 +3,7 @@
 mod copy;
 mod crash;
 mod faults;
+mod formulas;
 mod guards;
 mod inputs;
 mod interruptions;

@@ -532,6 +532,7 @@ fn appending_after_an_open_transaction_needs_an_option() {
     assert!(append(&["-o", "append_to_open_transactions"]).status.success());
     let log = topicfs().arg("cat").arg(data.path()).arg(format!("{name}/log")).succeed();
     assert!(log.ends_with("behind\n"), "{log}");
+    let _broker = crate::common::model::lock_as_broker(data.path());
     let committed = topicfs().arg("cat").arg(data.path()).arg(format!("{name}@committed/log")).succeed();
     assert!(!committed.contains("behind\n"), "{committed}");
 }

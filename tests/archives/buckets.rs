@@ -41,7 +41,7 @@ fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
         ("tail-10", values(RECORDS - 10..RECORDS), 9),
         ("by-offset/30000..30001.txt", values(30_000..30_001), 9),
         ("by-offset/47000..47001.txt", values(47_000..47_001), 9),
-        ("by-time/1700030000..1700030005.txt", values(30_000..30_005), 19),
+        ("by-time/1700030000..1700030005.txt -o by_time=near", values(30_000..30_005), 19),
     ] {
         store.front.take_requests();
         let read = format!("rm -rf cache; t cat s3://logs/data large/0/{name}");
@@ -57,7 +57,7 @@ fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
         let requests = store.front.take_requests();
         assert!(total(&requests) < 17 << 20, "{command} reads far beyond its 9 MB: {requests:#?}");
     }
-    let scan = "t cat s3://logs/data large/0/log";
+    let scan = "t cat -o cache=on s3://logs/data large/0/log";
     assert!(
         script(Some(&store), directory.path(), &format!("rm -rf cache; {scan}")).succeed()
             == values(0..RECORDS)
@@ -65,7 +65,12 @@ fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
     let requests = store.front.take_requests();
     assert!(requests.len() < 50 && total(&requests) < RECORDS * 1080, "{requests:#?}");
     assert!(script(Some(&store), directory.path(), scan).succeed() == values(0..RECORDS));
-    assert_eq!(store.front.take_requests().len(), 1, "the second scan only lists");
+    let again = store.front.take_requests();
+    assert!(again.len() < requests.len(), "{again:#?}");
+    assert!(
+        total(&again) < 16 << 10,
+        "the second scan only lists, and asks for a byte of each object: {again:#?}"
+    );
     // A crash may leave any bytes in the cache, and a small cache can't even keep one range.
     let spoil = "for f in $(find cache -size +1000k); do printf XX | dd of=$f bs=1 seek=5000 conv=notrunc status=none; done";
     for text in [format!("{spoil}; {scan}"), format!("rm -r cache; {scan} -o unpack_limit=1MiB")] {
@@ -159,10 +164,10 @@ fn a_replaced_object_is_stale_and_new_ones_appear() {
         assert_eq!(reader.read_to_end(&mut Vec::new()).unwrap_err().raw_os_error(), Some(libc::ESTALE));
     }
     drop(readers);
-    let expected = script(None, directory.path(), "t cat data large/0/log").succeed();
+    let expected = script(None, directory.path(), "t cat data large/0@salvaged/log").succeed();
     assert!(
         expected.lines().count() < RECORDS
-            && std::fs::read(mount.path("large/0/log")).unwrap() == expected.as_bytes()
+            && std::fs::read(mount.path("large/0@salvaged/log")).unwrap() == expected.as_bytes()
     );
 
     let Some(mount) = store.mount("s3://logs/data", "s3.list_interval=1ms") else { return };

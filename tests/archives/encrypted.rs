@@ -20,7 +20,7 @@ fn check_against_broker(store: Option<&Store>, source: &str, variant: &str, key:
     let keys = aiven().join("keys");
     let text = format!(
         "k='-o tiered_key={0}/other.pem -o tiered_key={0}/{key}'; b='{1}'
-         for n in 0 1; do t cat $k '{source}' orders/$n/log.log > shown; cat $b/orders-$n/*.log | cmp - shown; done
+         for n in 0 1; do t cat -o cache=on $k '{source}' orders/$n/log.log > shown; cat $b/orders-$n/*.log | cmp - shown; done
          names='orders/1@committed/log.jsonl orders/0/by-offset/200 orders/0/tail orders/0/by-offset/430'
          t cat $k '{source}' $names > shown; t cat $b $names | cmp - shown
          t manifest $k '{source}' | grep '[.]log$' | cut -f 5-14 > shown; t manifest $b | grep '[.]log$' | cut -f 5-14 | cmp - shown

@@ -145,7 +145,8 @@ fn an_object_that_cannot_be_read_is_an_error_and_never_damage() {
     store.front.answer(|head, real| {
         Some(if head.contains("checkpoint") { refusal(400, "ExpiredToken") } else { real })
     });
-    let said = ends_with(0, Some(&store), data.path(), &format!("{READ} > /dev/null"));
+    let said =
+        ends_with(1, Some(&store), data.path(), &format!("{READ} -o isolation=read_uncommitted > /dev/null"));
     assert!(said.contains("its offsets are ignored") && said.lines().count() == 1, "{said}");
     store.front.answer(|_, _| Some(refusal(403, "AccessDenied")));
     assert_has(&ends_with(2, Some(&store), data.path(), READ), "the user lacks the permission s3:ListBucket");

@@ -298,8 +298,8 @@ fn a_timestamp_in_the_future_is_found_or_the_reader_is_told() {
             assert_eq!((exact.output.lines().next(), &*exact.messages), (Some("future"), ""), "{command}");
         }
         let before = server.ask(&format!("cat --to @{time} s3://logs/store t"));
-        assert_eq!(before.output.contains("future"), !is_found, "{}", before.output);
-        assert_eq!(before.messages.contains("-o by_time=exact searches them"), !is_found);
+        assert!(!before.output.contains("future"), "{}", before.output);
+        assert_eq!((before.output.lines().count(), &*before.messages), (48, ""));
     }
 }
 

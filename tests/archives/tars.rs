@@ -49,7 +49,7 @@ fn every_format_gives_the_files_that_sha256sum_sees() {
         // The content decides, and not the name.
         run(&format!("rm -f backup; {packer} backup ./host"));
         assert_eq!(run("t manifest --format sha256sum backup | sed 's|backup/||'"), sums, "{packer}");
-        assert!(run("t cat backup orders/0/log") == log, "{packer}");
+        assert!(run("t cat backup orders/0@salvaged/log") == log, "{packer}");
     }
     let plain = {
         run("tar -cf backup host");
@@ -68,7 +68,8 @@ fn several_data_directories_and_loose_segments_are_found() {
         t ls b.tar 'orders/*/log' 'payments/*/log' 'evidence/*/log'; t cat b.tar .topicfs/problems";
     let listed = ends_with(0, None, data.path(), layout);
     let nested = "cp data/orders-2/*.log all; cp data/orders-1/*.log all/one/kafka; mv all/two all/one/kafka; tar -cSf b.tar all
-        t cat b.tar '*/[0-9]*/log' 2> said | sort | cksum; t cat data orders/0/log orders/1/log 'orders/*/log' payments/0/log | sort | cksum";
+        all='-o isolation=read_uncommitted'
+        t cat $all b.tar '*/[0-9]*/log' 2> said | sort | cksum; t cat $all data orders/0/log orders/1/log 'orders/*/log' payments/0/log | sort | cksum";
     let sums = ends_with(0, None, data.path(), nested);
     assert!(sums.lines().count() == 2 && sums.lines().next() == sums.lines().last(), "{sums}");
     let said = std::fs::read_to_string(data.path().join("said")).unwrap();
@@ -169,7 +170,8 @@ fn names_never_lead_outside() {
 #[test]
 fn a_compressed_archive_is_unpacked_once_or_refused() {
     let data = packed();
-    let copies = "t cat b.tgz orders/0/log | cksum; find cache -name '*.cached' -printf '%i %s\\n'";
+    let copies =
+        "t cat -o cache=on b.tgz orders/0/log | cksum; find cache -name '*.cached' -printf '%i %s\\n'";
     let first = ends_with(
         0,
         None,
@@ -188,10 +190,14 @@ fn a_compressed_archive_is_unpacked_once_or_refused() {
         first.lines().next(),
         "a cut copy is made again"
     );
-    assert_eq!(ends_with(0, None, data.path(), "t cat b.tgz .topicfs/problems"), "");
+    assert_eq!(ends_with(0, None, data.path(), "t cat -o cache=on b.tgz .topicfs/problems"), "");
     for limit in ["10KiB", "400KiB"] {
-        let refused =
-            ends_with(2, None, data.path(), &format!("rm -r cache; t ls -o unpack_limit={limit} b.tgz"));
+        let refused = ends_with(
+            2,
+            None,
+            data.path(),
+            &format!("rm -r cache; t ls -o cache=on,unpack_limit={limit} b.tgz"),
+        );
         assert_has(&refused, "Raise unpack_limit");
         assert_eq!(ends_with(0, None, data.path(), "find cache -type f"), "");
     }
@@ -305,5 +311,5 @@ fn other_kinds_of_archives_and_those_beyond_a_limit_are_named() {
     let zeros = "truncate -s 70M zeros; tar -c d zeros | gzip -1 > b; t cat -o unpack_limit=4MiB b t";
     assert_has(&ends_with(2, None, data.path(), zeros), "bytes of zeros");
     let deep = format!("tar -cf b d; tar -rf b --transform s,^,{}, d/.lock; t cat b t", "a/".repeat(2000));
-    assert_has(&ends_with(0, None, data.path(), &format!("touch d/.lock; {deep}")), "too deep");
+    assert_has(&ends_with(1, None, data.path(), &format!("touch d/.lock; {deep}")), "too deep");
 }

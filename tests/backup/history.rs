@@ -140,7 +140,7 @@ fn a_transaction_keeps_its_outcome_from_one_log_to_the_next() {
 /// Many runs have summaries, and `--keep` removes the first ones.
 #[test]
 fn the_history_up_to_a_run_is_what_the_history_was_then() {
-    const PRINT: &str = "topicfs cat -o cache=off $view 't/*/log.jsonl' 2> /dev/null";
+    const PRINT: &str = "topicfs cat -o cache=off,on_damage=skip $view 't/*/log.jsonl' 2> /dev/null";
     for seed in 0..scaled(3) {
         let cluster = SimulatedCluster::start(2, seed);
         let (session, mut numbers) = (session_of(&cluster), Numbers::new(seed));
@@ -172,22 +172,25 @@ fn the_history_up_to_a_run_is_what_the_history_was_then() {
 fn readers_of_one_run_are_led_to_it() {
     let session = Session::new();
     session.run("add t 1 5; add u 1 1; topicfs backup d b; add t 6 9; expire 5; topicfs backup d b");
+    session.says(0, "topicfs grep 7 b t", "Use the SOURCE b/history to read all runs");
     session.says(1, "topicfs grep 2 b t", "Use the SOURCE b/history to read all runs");
     for words in [
-        "--from 2 b t",
         "--from 2020-01-01 b t",
         "--to 3 b t",
-        "b t/0/by-offset/2..7.txt",
+        "--where '.offset > 6' b t",
         "b t/0/by-time/$(date +%Y).txt",
         "b t/all/by-time/last-1d.txt",
     ] {
         session.says(0, &format!("topicfs cat {words}"), "b/history");
     }
-    session.says(1, "topicfs cat b t/0/by-offset/2", "b/history");
+    for words in ["--from 2 b t", "b t/0/by-offset/2..7.txt", "b t/0/by-offset/2"] {
+        session.says(1, &format!("topicfs cat {words}"), "b/history");
+    }
     for words in [
         "cat b t",
         "cat --from 5 b t",
-        "grep 7 b t",
+        "grep --from 5 7 b t",
+        "grep -q 7 b t",
         "grep 7 b u",
         "grep x b/history",
         "cat --from 0 b/history t",
@@ -224,7 +227,8 @@ fn check_lost_segment(session: &Session, remove: &str) {
         "the offsets 5..30",
     );
     session.says(2, "topicfs grep x $B/history t", "this file of the backup is missing");
-    session.run("topicfs cat -o cache=off $B/history t | cmp - <(seq 10 19; seq 30 40)");
+    session.says(1, "topicfs cat -o cache=off $B/history t > values", "this file of the backup is missing");
+    session.run("cmp values <(seq 10 19; seq 30 40)");
 }
 
 #[test]

@@ -195,7 +195,7 @@ fn a_run_that_retention_overtakes_keeps_what_it_has_fetched_and_names_the_rest()
         .with(|state| state.retention = Some((Traffic { batch_bytes: 20 << 20, ..Traffic::default() }, 390)));
     let (status, _, said) = session.command("topicfs backup $S b").outcome();
     let offsets = |source| -> Vec<i64> {
-        let lines = session.run(&format!("topicfs cat {source} t/0/log | cut -d' ' -f2"));
+        let lines = session.run(&format!("topicfs cat {source} t/0@salvaged/log | cut -d' ' -f2"));
         lines.lines().map(|line| line.parse().unwrap()).collect()
     };
     let saved = offsets("b");

@@ -12,6 +12,16 @@ pub(super) fn listed(session: &Session, member: &str) -> Vec<Value> {
     lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()[member].take()).collect()
 }
 
+#[test]
+fn as_of_does_not_pass_a_corrupt_run_that_may_be_the_wanted_one() {
+    let session = Session::new();
+    session.run("for last in 1 2 3 4; do add t $last $last; topicfs backup d $B; done");
+    let times = listed(&session, "time");
+    session.run("echo x | tee b/runs/*3.json > b/data/00000003/manifest.json");
+    session.says(2, &format!("topicfs grep -o as_of={} . $B t", times[2]), "00000003");
+    session.run(&format!("holds 1 1 -o as_of={} $B t; holds 1 4 -o as_of={} $B t", times[0], times[3]));
+}
+
 pub(super) fn check_deleted_topic(session: &Session) {
     session.run("add t 1 5; add u 1 1; topicfs backup d $B; add t 6 9; topicfs backup d $B");
     session.says(0, &format!("{DELETE}; topicfs backup d $B"), "its state of run 2 stays until --forget t");

@@ -29,7 +29,8 @@ fn a_backup_has_the_records_and_offsets_that_kafkas_consumers_got() {
         session.says(0, "topicfs verify b", " 0 problems");
         for partition in partitions {
             let log = format!("b {}/{}/log.jsonl", partition.topic, partition.number);
-            let committed = partition.committed_differ().map(|records| ("read_committed", records));
+            let committed =
+                partition.committed_differ().map(|_| ("read_committed", partition.committed_at_rest()));
             for (isolation, expected) in
                 committed.into_iter().chain([("read_uncommitted", partition.records())])
             {

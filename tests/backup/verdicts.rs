@@ -159,6 +159,7 @@ fn check_open_transactions(kafka: &mut Kafka, broker: &Broker, boot: &str, sessi
 fn check_warnings(session: &Session) {
     const ADVICE: &str = "use --bookmark or -o nocut";
     for words in [
+        "cat b stuck",
         "cat --committed b stuck",
         "cat b stuck/0@committed/log",
         "cat b stuck/all@committed/log",
@@ -166,9 +167,12 @@ fn check_warnings(session: &Session) {
     ] {
         session.says(0, &format!("topicfs {words}"), ADVICE);
     }
-    for words in
-        ["b stuck", "--committed b other", "--committed --to 5 b in", "--committed --bookmark ./mark b stuck"]
-    {
+    for words in [
+        "b stuck@uncommitted",
+        "--committed b other",
+        "--committed --to 5 b in",
+        "--committed --bookmark ./mark b stuck",
+    ] {
         assert!(!session.run(&format!("topicfs cat {words} 2>&1")).contains(ADVICE), "{words}");
     }
     let Some(mounted) = Mounted::new(session.path("b")) else { return };

@@ -163,7 +163,7 @@ struct Before {
 
 fn records(data: &Path) -> Vec<ShownRecord> {
     let fs = shown::open(data.to_str().unwrap(), Options::default());
-    shown::records(&shown::read(&fs, "t/0/log.jsonl"))
+    shown::records(&shown::read(&fs, "t/0@uncommitted/log.jsonl"))
 }
 
 impl Before {

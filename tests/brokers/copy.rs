@@ -183,7 +183,8 @@ fn the_documents_restore_topics_from_a_bucket() {
     let restored = consume(&mut kafka, &broker.boot, "orders-restored");
     for (partition, records) in restored.iter().enumerate() {
         let original = format!(
-            "topicfs cat '{}' orders/{partition}@committed/log",
+            "topicfs cat --to {} '{}' orders/{partition}",
+            ["latest", "311"][partition],
             aiven.join("compressed-encrypted/broker").display()
         );
         let values = super::topics::values(std::slice::from_ref(records)).concat();

@@ -267,7 +267,8 @@ fn a_mount_follows_the_recovery_of_a_killed_broker() {
     let broker = Broker::with(&mut kafka, FAST_BROKER);
     broker.start(&mut other);
     let (boot, data) = (broker.boot.clone(), broker.data());
-    let Some(mounted) = Mounted::with(&data, "tail_records=5") else { return };
+    // In a preallocated segment, half a batch looks like a corrupt one.
+    let Some(mounted) = Mounted::with(&data, "tail_records=5,on_damage=skip") else { return };
     let mut live = LiveMount { kafka: &mut kafka, boot, data: data.clone(), mounted };
     live.create("killed", &["preallocate=true"]);
     live.run("fill", &["killed", "20", "before", "3"]);

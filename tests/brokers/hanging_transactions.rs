@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crate::common::batches::{Plan, encode};
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::topicfs;
+use crate::common::process::Run;
 use crate::common::shown::ShownRecord;
 use kafka_protocol::records::Compression;
 
@@ -54,6 +55,16 @@ fn shown(broker: &Broker) -> (BTreeSet<Place>, Vec<String>) {
     written
 }
 
+/// Returns the exit code of `cat` and the number of its records, for the files and for the broker.
+fn read(broker: &Broker) -> [(i32, usize); 2] {
+    [broker.data().display().to_string(), format!("kafka://{}", broker.boot)].map(|source| {
+        let (code, output, said) =
+            topicfs().args(["cat", "-o", "on_damage=error,cache=off", &source, "payments/0"]).outcome();
+        assert_eq!(said.contains("the transaction at offset 5 hangs"), code != 0, "{said}");
+        (code, if code == 0 { output.lines().count() } else { 0 })
+    })
+}
+
 fn shown_in(source: &OsStr) -> (BTreeSet<Place>, Vec<String>) {
     let output = topicfs().arg("cat").arg(source).arg("transactions.tsv").output().expect("topicfs runs");
     let text = String::from_utf8(output.stdout).expect("UTF-8");
@@ -93,7 +104,10 @@ fn hanging_transactions_are_those_that_kafka_finds_and_the_command_ends_them() {
     assert_eq!(places, hanging);
 
     // A consumer that reads committed records doesn't get the ones behind the transaction before it has ended.
+    // Only then does the transaction hide a record.
+    assert_eq!(read(&broker), [(0, 5); 2]);
     kafka.run(&["produce", &boot, "payments", "2"]);
+    assert_eq!(read(&broker), [(1, 0); 2]);
     let committed = |kafka: &mut Kafka| {
         let records = kafka.run(&["records", &boot, "payments", "read_committed"]);
         records["records"].as_array().map_or(0, Vec::len)
@@ -105,6 +119,7 @@ fn hanging_transactions_are_those_that_kafka_finds_and_the_command_ends_them() {
         kafka.run(&[vec!["transactions"], words.split(' ').collect()].concat());
     }
     assert_eq!(committed(&mut kafka), 7);
+    assert_eq!(read(&broker), [(0, 7); 2]);
     assert_eq!(reported(&mut kafka, &broker), BTreeSet::new());
     assert_eq!(shown(&broker), (BTreeSet::new(), Vec::new()));
     broker.stop(&mut kafka);

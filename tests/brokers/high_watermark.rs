@@ -87,7 +87,7 @@ fn the_table_of_a_killed_broker_says_that_it_may_lack_keys() {
     let keys_below =
         |end| Keys::from_iter(records.iter().filter(|(offset, _)| *offset < end).map(|(_, key)| key.clone()));
     let (code, shown, said) = table(&broker, UP_TO);
-    assert!((code, &shown) == (0, &keys_below(7)) && said.contains(DOUBT), "{code} {shown:?} {said}");
+    assert!((code, &shown) == (1, &keys_below(7)) && said.contains(DOUBT), "{code} {shown:?} {said}");
     assert_eq!(table(&broker, "up_to=high-watermark,on_damage=error").0, 1);
     let (code, all, said) = table(&broker, "up_to=log-end");
     assert!((code, &all) == (0, &keys_below(i64::MAX)) && all.len() > shown.len(), "{code} {all:?} {said}");

@@ -10,6 +10,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use crate::common::events::{Log, OpenFile, assert_descriptors_given_back, assert_shown, inode, now};
 use crate::common::mounted::{self, Mounted, Volume, has, is_root, wait_until};
@@ -839,7 +840,7 @@ fn deleted_topics_release_memory_and_descriptors() {
     };
     // The heap keeps its largest size. All topics of a round exist together, so that this size doesn't depend on how
     // many of them pass between two clean-ups of the mount.
-    let memory = [0, 50, 100, 150].map(|first| {
+    let mut pass_topics = |first: usize| {
         for (passing, held) in (first..first + 50).map(&mut add_topic).collect::<Vec<_>>() {
             fs::remove_dir_all(passing.delete()).expect("partition can be removed");
             held.assert_same();
@@ -847,11 +848,16 @@ fn deleted_topics_release_memory_and_descriptors() {
         wait_until("the topics are forgotten", || mounted.metric("topicfs_known_partitions") == 1);
         wait_until("their names are forgotten", || mounted.metric("topicfs_known_inodes") < 50);
         assert_descriptors_given_back(&mounted, data.path());
-        // `VmRSS` would count the pages of the binary too, which come and go with the pressure on the page cache.
-        mounted.memory_kib("RssAnon:")
-    });
-    println!("{memory:?} KiB after 50, 100, 150 and 200 topics");
-    assert!(memory[3] < memory[1] + 1024, "{memory:?} KiB");
+    };
+    // `VmRSS` would count the pages of the binary too, which come and go with the pressure on the page cache.
+    let memory_kib = || mounted.memory_kib("RssAnon:");
+    [0, 50].into_iter().for_each(&mut pass_topics);
+    // The mount returns its free pages every 20 seconds. Between two returns they add about a megabyte.
+    std::thread::sleep(Duration::from_secs(23));
+    let before = memory_kib();
+    [100, 150].into_iter().for_each(pass_topics);
+    wait_until(&format!("the memory is back near {before} KiB"), || memory_kib() < before + 1024);
+    println!("{before} KiB after 100 topics, {} KiB after 200", memory_kib());
     let problems = now(&mounted.path(".topicfs/problems"));
     assert!(!problems.contains("passing"), "{problems}");
 }

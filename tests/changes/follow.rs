@@ -438,6 +438,7 @@ fn committed_followers_get_records_after_the_transaction_ends() {
     // marker arrives.
     let last = logs.last().unwrap();
     let bytes = fs::read(last).unwrap();
+    let _broker = crate::common::model::lock_as_broker(copy.path());
     let whole =
         shown::read(&shown::open_default(copy.path()), &format!("{topic}/{number}@committed/log.jsonl"));
     fs::write(last, b"").unwrap();

@@ -109,7 +109,7 @@ const EARLY: [(Program, &str, ExpectedOutput); 12] = [
     (Program::Tail, "snappy/0/log.jsonl", ExpectedOutput::All),
     (Program::Busybox, "lz4/0/tail.jsonl", ExpectedOutput::All),
     (Program::Loop, "zstd/0/log.jsonl", ExpectedOutput::All),
-    (Program::Tail, "txn/0/log.jsonl", ExpectedOutput::All),
+    (Program::Tail, "txn/0@uncommitted/log.jsonl", ExpectedOutput::All),
     (Program::Loop, "txn/0@committed/log.jsonl", ExpectedOutput::All),
     (Program::Tail, "short/0/log.jsonl", ExpectedOutput::All),
     (Program::Tail, "compact/0/log.jsonl", ExpectedOutput::Compacted),
@@ -189,8 +189,10 @@ fn make_topics(kafka: &mut Kafka, broker: &Broker, witnesses: &Path) {
                 let (partition, file) = (partition.to_string(), file.to_string_lossy().into_owned());
                 kafka.run(&["witness", &broker.boot, topic.name, &partition, isolation, &file]);
             };
-            witness("read_uncommitted", "");
-            if topic.how == "txn" {
+            if topic.how != "txn" {
+                witness("read_uncommitted", "");
+            } else {
+                witness("read_uncommitted", "@uncommitted");
                 witness("read_committed", "@committed");
             }
         }
@@ -371,7 +373,8 @@ fn check_witnesses(witnesses: &Witnesses, acknowledged: &Value) {
     for topic in &TOPICS {
         let count: usize = (0..topic.partitions)
             .map(|partition| {
-                let witness = &witnesses[&format!("{}-{partition}", topic.name)];
+                let view = if topic.how == "txn" { "@uncommitted" } else { "" };
+                let witness = &witnesses[&format!("{}-{partition}{view}", topic.name)];
                 let gapless = witness.offsets().eq(0..i64::try_from(witness.len()).expect("a count"));
                 assert_eq!(
                     gapless,
@@ -386,7 +389,7 @@ fn check_witnesses(witnesses: &Witnesses, acknowledged: &Value) {
         assert!(count > 100, "{}: {count} records", topic.name);
         records += count;
     }
-    let (all, committed) = (witnesses["txn-0"].len(), witnesses["txn-0@committed"].len());
+    let (all, committed) = (witnesses["txn-0@uncommitted"].len(), witnesses["txn-0@committed"].len());
     assert!(0 < committed && committed < all, "{committed} of {all} committed");
     eprintln!("{records} records in {} partitions, {} of them aborted", witnesses.len() - 1, all - committed);
 }

@@ -133,7 +133,8 @@ fn concurrent_readers_get_all_committed_records() {
     let directory = Directory::default();
     let batches = transactions(1500);
     directory.write_segment(0, &[]);
-    let paths = ["t/0@committed/log", "t/0@committed/log.jsonl", "t/0@committed/log.tsv", "t/0/log"];
+    let _broker = DirectoryLock::acquire(directory.path()).unwrap();
+    let paths = ["t/0/log", "t/0/log.jsonl", "t/0@committed/log.tsv", "t/0@uncommitted/log"];
     let fs = shown::open_default(directory.spec());
     let all = read_during(&fs, &paths, || {
         let mut base = 0;
@@ -403,6 +404,6 @@ fn half_a_batch_is_damage_once_a_new_segment_follows() {
     growing.roll();
     growing.append(1);
     let error = shown::try_read(&fs, "t/0/log.jsonl").expect_err("damage");
-    assert!(error.to_string().contains("on_damage is error"), "{error}");
+    assert!(error.to_string().contains("corrupt or missing data before offset"), "{error}");
     assert!(!before.is_empty());
 }

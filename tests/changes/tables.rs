@@ -99,7 +99,7 @@ impl Question {
 
     fn path(&self) -> String {
         let directory = self.partition.map_or_else(|| "all".to_owned(), |number| number.to_string());
-        let isolation = if self.is_committed { "@committed" } else { "" };
+        let isolation = if self.is_committed { "" } else { "@uncommitted" };
         let file = match &self.file {
             File::Table => "table.jsonl".to_owned(),
             File::Keys => "by-key".to_owned(),
@@ -289,7 +289,8 @@ fn a_key_has_a_replicated_value_that_it_had_during_the_read() {
 /// Some copies of a dead broker's disk lack the cleaner's checkpoint.
 #[test]
 fn after_a_crash_a_key_has_a_replicated_value_or_the_command_says_why_not() {
-    const LENIENT: &str = "by_key.listed,up_to=high-watermark";
+    const LENIENT: &str = "by_key.listed,up_to=high-watermark,on_damage=skip";
+    const DEFAULT: &str = "by_key.listed,up_to=high-watermark";
     const STRICT: &str = "by_key.listed,up_to=high-watermark,on_damage=error";
     let mut short_answers = 0;
     for seed in 0..scaled(200).max(20) {
@@ -300,8 +301,11 @@ fn after_a_crash_a_key_has_a_replicated_value_or_the_command_says_why_not() {
             let _ = fs::remove_file(data.path().join(broker::CLEANER_OFFSETS));
         }
         let has_flag = numbers.below(2) == 0;
-        let [lenient, strict] =
-            [LENIENT, STRICT].map(|options| Program::Command { data: data.path(), options, has_flag });
+        let [lenient, default, strict] = [LENIENT, DEFAULT, STRICT].map(|options| Program::Command {
+            data: data.path(),
+            options,
+            has_flag,
+        });
         for _ in 0..4 {
             let question = Question::draw(lenient, &mut numbers);
             let (rows, said) = lenient.read(&question).unwrap();
@@ -316,6 +320,8 @@ fn after_a_crash_a_key_has_a_replicated_value_or_the_command_says_why_not() {
                 "{case}: {said}"
             );
             assert!(strict.read(&question).is_err_and(|said| said.contains(DOUBT)), "{case}");
+            // A key that is not found exits with 1 anyway.
+            assert!(question.key().is_some() || default.read(&question).is_err(), "{case}");
         }
     }
     assert!(short_answers > 0, "no broker has died with its cleaner ahead of the checkpoint");

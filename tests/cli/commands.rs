@@ -101,7 +101,7 @@ fn mistakes_in_a_configuration_are_reported_with_line_and_column() {
     fs::write(&file, "# mine\nisolation: read_comitted\n").unwrap();
     let file = file.to_str().unwrap();
     let line = error(&["mount", "--config", file, "/data", "/mnt"]);
-    let expected = format!("{file}:2:12: isolation: expected `read_uncommitted` or `read_committed`");
+    let expected = format!("{file}:2:12: isolation: expected `read_committed` or `read_uncommitted`");
     assert!(line.starts_with(&expected), "{line}");
 }
 

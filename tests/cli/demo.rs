@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use crate::common::mounted::{self, topicfs};
 use crate::common::process::Run;
+use crate::questions::HAS_NOT_ENDED;
 
 /// Texts in the output of the tour, one for each command.
 const SHOWN: [&str; 10] = [
@@ -99,7 +100,7 @@ fn the_lines_of_the_demo_fit_a_screen_and_work_before_topicfs_is_installed() {
     let mut shell = Command::new("/bin/sh");
     shell.arg("-ec").arg(commands.join("\n")).env_clear().env("PATH", "/usr/bin:/bin");
     let (code, printed, said) = shell.env("XDG_CACHE_HOME", directory.path().join("cache")).outcome();
-    assert_eq!((code, &*said), (0, ""));
+    assert!(code == 0 && said.lines().all(|line| line.contains(HAS_NOT_ENDED)), "{said}");
     for words in
         ["by-offset", "orders/0/log:28", "tea-house-2", "schema 8", "payments/0/by-offset", "warehouse"]
     {

@@ -215,17 +215,35 @@ fn pretty_values_are_indented_as_by_jq() {
 }
 
 #[test]
-fn tail_mentions_records_if_values_have_several_lines() {
-    let data = made_by(
-        "mkdir data; printf 'a\\nb\\0c\\nd\\0' | topicfs append --create data t/0.nul; seq 5 | topicfs append --create data u",
-    );
-    assert!(
-        on_terminal(data.path(), "topicfs tail -n 2 data t")
-            .ends_with("with --format txt it counts records\n")
-    );
-    assert_eq!(on_terminal(data.path(), "topicfs tail -n 2 data u/0/log"), "4\n5\n");
-    let (code, output, said) = bash(data.path(), "topicfs tail -n 2 data t/0/log");
-    assert!(code == 0 && output == "c\nd\n" && said.contains("-n counts lines"), "{output}{said}");
+fn tail_prints_whole_records() {
+    let data = made_by(r"mkdir data; printf 'a\nb\0c\nd\0e\nf\0' | topicfs append --create data t/0.nul");
+    for file in
+        ["t", "t/0", "t/0/log", "t/log", "t/0/tail", "t/0/by-offset/0..3.txt", "t/by-time/last-1h...txt"]
+    {
+        for (command, expected) in [
+            ("tail -n 1", "e\nf\n"),
+            ("tail -n 2", "c\nd\ne\nf\n"),
+            ("tail -n 4", "a\nb\nc\nd\ne\nf\n"),
+            ("tail -n +3", "e\nf\n"),
+            ("tail -n 0", ""),
+            ("head -n 1", "a\nb\n"),
+        ] {
+            let answer = bash(data.path(), &format!("topicfs {command} data {file}"));
+            assert_eq!(answer, (0, expected.to_owned(), String::new()), "{command} {file}");
+        }
+    }
+    assert_eq!(bash(data.path(), "topicfs tail -n 1 data t/0/info | wc -l").1, "1\n");
+}
+
+#[test]
+fn tail_prints_no_more_records_if_the_log_grows_meanwhile() {
+    for words in ["t", "t/0/log", "t/log", "t/0/tail.jsonl", "--where true t", "t/0/log.csv | sed 1d"] {
+        let add = r"head -c 900000 /dev/zero | tr '\0' x | topicfs append --create data t/0";
+        let data = made_by(&format!("mkdir data; for _ in 1 2 3 4 5 6 7 8; do {add}; done"));
+        // The pipe is full long before the last record, so `tail` waits while the log grows.
+        let script = format!("topicfs tail -n 7 data {words} | {{ head -c 1; {add}; cat; }} | wc -l");
+        assert_eq!(bash(data.path(), &script).1, "7\n", "{words}");
+    }
 }
 
 #[test]
@@ -293,4 +311,14 @@ fn a_mount_without_syslog_keeps_a_log_and_says_who_can_read_a_cluster() {
     let (code, log, said) = bash(scratch.path(), &script);
     assert!(code == 0 && log.starts_with("600\n") && log.contains("is mounted on"), "{log}{said}");
     assert!(said.starts_with("topicfs: only root can read") && said.lines().count() == 1, "{said}");
+}
+
+#[test]
+fn a_misspelt_client_property_is_refused() {
+    let data = made_by("mkdir data; echo a | topicfs append --create data t");
+    for flag in ["-X ", "-o client_property="] {
+        let (code, _, said) =
+            bash(data.path(), &format!("topicfs cat {flag}isolation.levle=read_committed data t"));
+        assert!(code == 2 && said.contains("isolation.levle is no client property"), "{said}");
+    }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_protocol::records::Compression;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::{CacheOptions, Options};
+use topicfs::internals::opened::options::{ByTime, Cache, CacheOptions, Options};
 
 use crate::common::batches::{self, Plan};
 use crate::common::clock::outlast;
@@ -49,10 +49,22 @@ fn open(cluster: &FakeCluster, cache: Option<&Path>) -> Fs {
     shown::open(
         &cluster.spec(),
         Options {
-            cache: CacheOptions { directory: cache.map(Path::to_owned), ..CacheOptions::default() },
+            cache: CacheOptions {
+                mode: Cache::On,
+                directory: cache.map(Path::to_owned),
+                ..CacheOptions::default()
+            },
             ..Options::default()
         },
     )
+}
+
+/// Opens a cluster whose periods search only 256 KiB for late records.
+fn open_near(cluster: &FakeCluster) -> Fs {
+    let mut options = Options::default();
+    options.cache.directory = None;
+    options.topic.by_time = Some(ByTime::Near);
+    shown::open(&cluster.spec(), options)
 }
 
 /// Returns the files that the cache has of the topic, in the order of their names.
@@ -133,6 +145,7 @@ fn a_reader_fetches_evicted_records_again_and_fails_if_they_have_changed() {
     let cache = tempfile::tempdir().unwrap();
     let options = Options {
         cache: CacheOptions {
+            mode: Cache::On,
             directory: Some(cache.path().to_owned()),
             unpack_limit_bytes: 4096,
             ..CacheOptions::default()
@@ -153,7 +166,7 @@ fn a_reader_fetches_evicted_records_again_and_fails_if_they_have_changed() {
 #[test]
 fn the_cache_keeps_to_its_limit_in_short_runs() {
     let (cluster, cache) = (FakeCluster::start(&log(0..800)), tempfile::tempdir().unwrap());
-    let options = format!("cache_dir={},unpack_limit=4KiB", cache.path().display());
+    let options = format!("cache=on,cache_dir={},unpack_limit=4KiB", cache.path().display());
     for offset in (0..800).step_by(40) {
         let path = format!("t/0/by-offset/{offset}.txt");
         let output = topicfs().args(["cat", "-o", &options, &cluster.spec(), &path]).output().unwrap();
@@ -185,12 +198,13 @@ fn a_period_has_its_late_records() {
     let model = log_of((0..4000).map(|offset| heavy(timed(offset, second(offset)))));
     let (cluster, path) =
         (FakeCluster::start(&model).with_full_answers(), "t/0/by-time/1700000050..1700000060.txt");
-    let fs = open(&cluster, None);
+    let fs = open_near(&cluster);
     assert_eq!(text(&fs, path), lines((50..60).chain([63, 70])));
     assert!(cluster.take_bytes() < 2 << 20, "the log has 16 MB");
     assert!(text(&fs, "t/0/problems").contains("offsets 134 to 3999 were not searched"));
     let exact = run(&["cat", "-o", "by_time=exact", &cluster.spec(), path]);
     assert_eq!(exact, (0, lines((50..60).chain([63, 70, 3000]))));
+    assert_eq!(run(&["cat", &cluster.spec(), path]), exact);
 }
 
 #[test]
@@ -202,7 +216,7 @@ fn a_period_does_not_depend_on_the_fetches_before() {
     for (cluster, before) in
         [(&short, "by-offset/0"), (&full, "by-offset/0"), (&full, "log"), (&full, "by-offset/183")]
     {
-        let fs = open(cluster, None);
+        let fs = open_near(cluster);
         text(&fs, &format!("t/0/{before}"));
         let expected = || (50..60).chain([122]);
         assert_eq!(text(&fs, "t/0/by-time/1700000050..1700000060.txt"), lines(expected()), "{before}");
@@ -317,10 +331,11 @@ fn damage_that_the_broker_no_longer_sends_is_gone_for_later_readers() {
         let mut model = log(0..30);
         model.segments[0].entries[damaged].bytes[position] ^= 1;
         cluster.serve(&model);
-        let read = || std::fs::read_to_string(mounted.path(&format!("t/{partition}/log"))).unwrap();
-        assert_eq!(read(), lines((0..30).filter(|offset| *offset != damaged as i64)));
+        let read = |view| std::fs::read_to_string(mounted.path(&format!("t/{partition}{view}/log")));
+        assert_eq!(read("@salvaged").unwrap(), lines((0..30).filter(|offset| *offset != damaged as i64)));
+        assert_eq!(read("").unwrap_err().raw_os_error(), Some(libc::EIO));
         cluster.serve(&log(0..30));
-        wait_until("the batch is fetched again", || read() == lines(0..30));
+        wait_until("the batch is fetched again", || read("").is_ok_and(|text| text == lines(0..30)));
     }
 }
 
@@ -446,6 +461,20 @@ fn a_log_that_is_larger_than_the_disk_can_be_read_and_leaves_space_free() {
     std::io::copy(&mut std::io::repeat(1), &mut filler).unwrap_err();
     assert!(filler.metadata().unwrap().len() > 5 << 20);
     assert!(text(&open(&cluster, Some(&cache)), "t/1/by-offset/7") == value(7));
+    // No other directory takes the records either.
+    for mode in ["sizes", "on", "off"] {
+        let options = format!("cache={mode},cache_dir={}", cache.display());
+        let mut cat = topicfs();
+        cat.env("TMPDIR", disk.path()).args([
+            "cat",
+            "-o",
+            &options,
+            &cluster.spec(),
+            "t/2/log",
+            "t/3/head-1000",
+        ]);
+        assert!(cat.succeed() == expected.repeat(2), "{mode}");
+    }
 }
 
 #[test]

@@ -211,6 +211,30 @@ impl Partition {
         self.committed_differ().unwrap_or_else(|| self.records())
     }
 
+    /// The records of a log that has stopped: [`Self::committed`], and the valid ones behind an open transaction. No consumer gets
+    /// those, so the markers in the files decide.
+    pub fn committed_at_rest(&self) -> Vec<ExpectedRecord> {
+        let Some(committed) = self.committed_differ() else { return self.records() };
+        let mut undecided: Vec<(i64, std::ops::RangeInclusive<i64>)> = Vec::new();
+        let mut hidden = Vec::new();
+        for entry in super::model::Model::of_fixture(self).entries() {
+            let Some(producer) = entry.transaction else { continue };
+            if entry.marker.is_none() {
+                undecided.push((producer, entry.first..=entry.last));
+                continue;
+            }
+            // The marker's type is the last byte of its key.
+            let is_abort = entry.bytes[69] == 0;
+            hidden.extend(undecided.extract_if(.., |(own, _)| *own == producer).filter(|_| is_abort));
+        }
+        hidden.extend(undecided);
+        let mut records = self.records();
+        records.retain(|record| !hidden.iter().any(|(_, offsets)| offsets.contains(&record.offset)));
+        let consumed = committed.iter().map(|record| record.offset);
+        assert!(records.iter().map(|record| record.offset).take(committed.len()).eq(consumed));
+        records
+    }
+
     /// The records under `read_committed`, if they differ from [`Self::records`].
     pub fn committed_differ(&self) -> Option<Vec<ExpectedRecord>> {
         let names = ["records.committed.jsonl", "records-committed.jsonl"];

@@ -148,7 +148,8 @@ fn directory(of: &str) -> String {
 fn whole_logs(environment: &Environment<'_>) -> Vec<Observation> {
     let mut seen = Vec::new();
     let mut before = HashMap::new();
-    let mut turns = [&COMPLETE[..], &["txn-0", "txn-0@committed", "short-0"]].concat().into_iter().cycle();
+    let mut turns =
+        [&COMPLETE[..], &["txn-0@uncommitted", "txn-0@committed", "short-0"]].concat().into_iter().cycle();
     environment.until_stopped(|| {
         let of = turns.next().expect("a cycle");
         let path = format!("{}/log.jsonl", directory(of));
@@ -223,7 +224,7 @@ fn ranges(environment: &Environment<'_>) -> Vec<Observation> {
             let Observed::Range { content, .. } = &again.what else { panic!("a range") };
             assert!(content.is(&bytes), "{}: other bytes than before", again.path);
         }
-        let of = [&COMPLETE[..], &["txn-0", "txn-0@committed"]].concat()[numbers.below(9)];
+        let of = [&COMPLETE[..], &["txn-0@uncommitted", "txn-0@committed"]].concat()[numbers.below(9)];
         let known = environment.last_consumed(of);
         let from = below(&mut numbers, known);
         let to = (from + below(&mut numbers, 300)).min(known + 1);

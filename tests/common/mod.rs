@@ -24,6 +24,7 @@ pub mod fixtures;
 pub mod growing;
 pub mod kafka;
 pub mod keyed;
+pub mod ledger;
 pub mod lived_in;
 pub mod logs;
 pub mod lookers;

@@ -5,6 +5,7 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use topicfs::internals::format::batch::{Batch, Prefix};
+use topicfs::internals::write::append::lock::DirectoryLock;
 
 use tempfile::TempDir;
 
@@ -39,7 +40,10 @@ pub struct Model {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
     Uncommitted,
+    /// `read_committed` beside a running broker, where the log ends at the last stable offset.
     Committed,
+    /// `read_committed` in a log that has stopped. Only the records of an open transaction itself are left out.
+    AtRest,
 }
 
 impl Model {
@@ -78,7 +82,7 @@ impl Model {
     /// The offset after the last record that readers see.
     pub fn end(&self, isolation: Isolation) -> i64 {
         match isolation {
-            Isolation::Uncommitted => self.log_end(),
+            Isolation::Uncommitted | Isolation::AtRest => self.log_end(),
             Isolation::Committed => self.transactions().1.min(self.log_end()).max(self.start()),
         }
     }
@@ -103,7 +107,7 @@ impl Model {
             .collect()
     }
 
-    /// Returns the aborted transactions (producer id, first offset, offset of the marker) and the last stable
+    /// Returns the aborted and open transactions (producer id, first offset, offset of the marker) and the last stable
     /// offset (KIP-98).
     fn transactions(&self) -> (Vec<(i64, i64, i64)>, i64) {
         let mut open: Vec<(i64, i64)> = Vec::new();
@@ -122,6 +126,7 @@ impl Model {
                 (None, Some(_)) | (Some(_), None) => {}
             }
         }
+        aborted.extend(open.iter().map(|(producer, first)| (*producer, *first, i64::MAX)));
         (aborted, open.iter().map(|(_, first)| *first).min().unwrap_or(self.log_end()))
     }
 }
@@ -142,6 +147,11 @@ fn entries_of(mut log: &[u8]) -> Vec<Entry> {
         log = &log[len..];
     }
     entries
+}
+
+/// Takes a broker's lock on a data directory, until the result is dropped. Its logs then end at their last stable offsets.
+pub fn lock_as_broker(data: &Path) -> DirectoryLock {
+    DirectoryLock::acquire(data).expect("the directory is not locked")
 }
 
 /// A data directory with one topic, `t`, of one partition.

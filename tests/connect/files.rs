@@ -340,9 +340,12 @@ impl Lab {
             self.user.fails(&["-X", literal, &url], &format!("-X '{key}=${{env:NAME}}'"));
             self.user.fails(&["-o", &format!("client_property={literal}"), &url], "has a secret");
         }
-        let (_, output, said) =
-            self.user.cat(&["-X", "security.protocl=SSL", &self.url("PLAINTEXT"), "t/0/log"]);
-        assert!(output == RECORD && said.contains("-X security.protocl has no effect"), "{said}");
+        self.user.fails(
+            &["-X", "security.protocl=SSL", &self.url("PLAINTEXT")],
+            "security.protocl is no client property",
+        );
+        let (_, output, said) = self.user.cat(&["-X", "group.id=me", &self.url("PLAINTEXT"), "t/0/log"]);
+        assert!(output == RECORD && said.contains("-X group.id has no effect"), "{said}");
     }
 
     fn spring_and_env(&self) {

@@ -301,10 +301,7 @@ fn large_damaged() -> (Directory, i64) {
 fn unread_logs_are_not_reported_as_undamaged() {
     let (directory, end) = large_damaged();
     let fs = open_default(directory.path());
-    let problems = text(&fs, "t/0/problems");
-    let fields: Vec<&str> = problems.trim_end().split('\t').collect();
-    assert_eq!(fields[..5], ["t-0", "position 0", "length 0", "offset 0", "unread"], "{problems}");
-    assert!(fields[5].contains(&format!("topicfs verify {}", directory.path().join("t-0").display())));
+    assert_eq!(text(&fs, "t/0/problems"), "", "nothing is found yet");
     let info: Value = serde_json::from_str(&text(&fs, "t/0/info.json")).unwrap();
     let unknown =
         ["records", "batches", "control_batches", "null_keys", "producers", "min_timestamp", "problems"];

@@ -394,12 +394,12 @@ fn on_damage_error_fails_at_the_damage_everywhere() {
             let error = shown::try_read(&failing, path)
                 .err()
                 .unwrap_or_else(|| panic!("{}: {path} is read", case.name));
-            assert!(error.to_string().contains("on_damage is error"), "{}: {path}: {error}", case.name);
+            assert!(names_fault(&error.to_string()), "{}: {path}: {error}", case.name);
         }
         for range in [range(0, 80, ""), range(before, behind + 1, "")] {
             let node = failing.resolve(&range).unwrap();
             let error = failing.list_sorted(&node).unwrap_err().to_string();
-            assert!(error.contains("on_damage is error"), "{}: {range}: {error}", case.name);
+            assert!(names_fault(&error), "{}: {range}: {error}", case.name);
         }
         // Files without the damaged part can be read.
         for path in [
@@ -441,9 +441,9 @@ fn on_damage_error_makes_commands_and_reads_fail() {
     let (code, printed, said) = run(&["cat", source, "seg-size/0/log.jsonl"]);
     assert_eq!((code, shown::records(&printed).len()), (Some(1), usize::try_from(first).unwrap()));
     let place = format!("seg-size-0: not read from offset {first}: ");
-    assert!(said.contains(&place) && said.contains("on_damage is error"), "{said}");
+    assert!(said.contains(&place) && names_fault(&said), "{said}");
     let (code, _, said) = run(&["tail", "-n", "70", source, "seg-size/0/log"]);
-    assert!(code == Some(1) && said.contains("on_damage is error"), "{said}");
+    assert!(code == Some(1) && names_fault(&said), "{said}");
     let (code, printed, said) = run(&["ls", "-l", source, "seg-size/0"]);
     assert!(
         code == Some(0)
@@ -452,7 +452,7 @@ fn on_damage_error_makes_commands_and_reads_fail() {
         "{said}"
     );
     let (code, _, said) = run(&["ls", source, "seg-size/0/by-offset/0..80"]);
-    assert!(code == Some(1) && said.contains("on_damage is error"), "{said}");
+    assert!(code == Some(1) && names_fault(&said), "{said}");
 
     let Some(mount) = Mounted::with(&data, "on_damage=error") else { return };
     for path in [
@@ -535,4 +535,9 @@ fn from_first_segment_shows_deleted_records_everywhere() {
         }
     }
     assert!(checked >= 3, "{checked}");
+}
+
+/// Whether a message says that a read has failed at a fault.
+fn names_fault(message: &str) -> bool {
+    message.contains("corrupt or missing data before offset") || message.contains("records may be missing")
 }

@@ -20,13 +20,14 @@ fn the_pieces_have_the_records_of_a_consumer_until_these_are_deleted() {
     kafka.run(&["create", boot, "t", "1,1,1"]);
     kafka.run(&["scatter", boot, "t", "4000", "1", "lz4", "true"]);
     let read = format!(r"{READ_ALL} -o 'formats=own:%p %o %T %K %S\n' --format own kafka://{boot}");
-    for (flags, theirs) in [
-        ("", "-X isolation.level=read_uncommitted"),
-        ("--committed", ""),
-        ("--committed --from @1700000990000", "-o s@1700000990000"),
+    for (flags, theirs, first_ms) in [
+        ("-o isolation=read_uncommitted", "-X isolation.level=read_uncommitted", 0_i64),
+        ("", "", 0),
+        ("--committed --from @1700000500000", "-o s@1700000500000", 1_700_000_500_000),
     ] {
-        let expected =
-            quiet(&scratch, &format!(r"kcat -C -e -q -b {boot} -t t {theirs} -f '%p %o %T %K %S\n' | sort"));
+        // kcat only starts at a time, and then prints older records too.
+        let consume = format!(r"kcat -C -e -q -b {boot} -t t {theirs} -f '%p %o %T %K %S\n'");
+        let expected = quiet(&scratch, &format!("{consume} | awk '$3 >= {first_ms}' | sort"));
         let script = format!(
             "topicfs splits --size 30K {flags} kafka://{boot} t > lines; test $(wc -l < lines) -gt 5; {read} | sort"
         );

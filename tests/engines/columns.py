@@ -203,7 +203,7 @@ class Columns(unittest.TestCase):
         self.assertEqual({field.name: field.type for field in column.type}, fields)
         self.assertEqual(column[25_000:25_002].to_pylist(), [dict.fromkeys(fields) | late, None])
         self.assertEqual(values(data, end=1).type, column.type)
-        self.assertEqual(values(data, start=10**6).type, column.type)
+        self.assertEqual(values(data, start="latest").type, column.type)
 
         totals = duckdb.from_arrow(topicfs.read(data, "t", decode=True)).aggregate("sum(value.total), max(value.id), max(value.late)")
         self.assertEqual(totals.fetchall(), [(decimal.Decimal("-37949.9999"), 2**63 - 1, "b")])

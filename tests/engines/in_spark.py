@@ -47,16 +47,19 @@ class InSpark(unittest.TestCase):
     def test_rows_are_those_of_sparks_kafka_source(self):
         self.assertEqual(ours().dtypes, theirs().dtypes)
         self.assertGreater(ours().rdd.getNumPartitions(), 3)
+        # Spark's source only starts at a time, and then reads older records too.
+        in_time = theirs(startingTimestamp="1700000100000").where("unix_millis(timestamp) >= 1700000100000")
         for own, others in [
-            ({}, {}),
-            ({"committed": True}, {"kafka.isolation.level": "read_committed"}),
-            ({"start": "@1700000999000", "partitions": "0-1,2"}, {"startingTimestamp": "1700000999000"}),
+            ({"committed": False}, theirs()),
+            ({}, theirs(**{"kafka.isolation.level": "read_committed"})),
+            ({"committed": True}, theirs(**{"kafka.isolation.level": "read_committed"})),
+            ({"start": "@1700000100000", "partitions": "0-1,2", "committed": False}, in_time),
         ]:
-            expected = rows(theirs(**others))
+            expected = rows(others)
             self.assertTrue(len(expected) > 1000 and rows(ours(**own)) == expected, own)
         expected = rows(theirs().where("partition = 1 and offset between 10 and 19"))
-        self.assertEqual(rows(ours(partitions="1", start=10, end=20)), expected)
-        self.assertEqual(ours(start=10**9).count(), 0)
+        self.assertEqual(rows(ours(partitions="1", start=10, end=20, committed=False)), expected)
+        self.assertEqual(ours(start="latest").count(), 0)
 
     def test_a_killed_executor_changes_no_row(self):
         marker = os.path.abspath("killed")
@@ -74,7 +77,7 @@ class InSpark(unittest.TestCase):
                 Path(marker).write_text(str(process))
                 os.kill(process, signal.SIGKILL)
 
-        frame = ours()
+        frame = ours(committed=False)
         self.assertTrue(rows(frame.mapInArrow(kill_once, frame.schema)) == rows(theirs()))
         self.assertFalse(os.path.exists(f"/proc/{Path(marker).read_text()}"))
 

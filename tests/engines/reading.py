@@ -69,7 +69,7 @@ class Reading(unittest.TestCase):
         partitions = json.loads(Path("partitions.json").read_text())
         self.assertGreater(len(partitions), 200)
         for source, topic, partition, expect in partitions:
-            table = topicfs.read(source, f"{topic}/{partition}", options={"on_damage": "skip"}).read_all()
+            table = topicfs.read(source, f"{topic}/{partition}", committed=False, options={"on_damage": "skip"}).read_all()
             table.validate(full=True)
             rows = table.set_column(5, "timestamp", table["timestamp"].cast(pa.int64())).to_pylist()
             lines = Path(expect, "records.jsonl").read_text().splitlines()
@@ -83,14 +83,18 @@ class Reading(unittest.TestCase):
             ("orders", {"start": noon, "end": datetime.date(2026, 11, 27)}, "--from 2026-11-25T12:00 --to 2026-11-27"),
             ("orders/1", {"start": after_first}, "--from 1"),
             ("sensors", {"where": ".value.battery < 90"}, "--where '.value.battery < 90'"),
+            ("payments", {}, "--committed"),
             ("payments", {"committed": True}, "--committed"),
+            ("payments", {"committed": False}, "-o isolation=read_uncommitted"),
             ("payments", {"options": {"isolation": "read_committed", "formats": "own:a,b\\\\"}}, "--committed"),
             ("customers/table", {}, ""),
         ]:
             expected = run(f"topicfs cat --format jsonl {flags} data {topic}").stdout.splitlines()
             offsets = topicfs.read(Path("data"), topic, **arguments).read_all()["offset"].to_pylist()
             self.assertTrue(offsets and offsets == [json.loads(line)["offset"] for line in expected], arguments)
-        self.assertEqual(topicfs.read("data", "orders", start=10**9).read_all().shape, (0, 8))
+        self.assertEqual(topicfs.read("data", "orders", start="latest").read_all().shape, (0, 8))
+        with self.assertRaisesRegex(topicfs.TopicfsError, "past the log end offset"):
+            topicfs.read("data", "orders", start=10**9).read_all()
 
     def test_a_datetime_keeps_its_instant_when_summer_time_ends(self):
         berlin = zoneinfo.ZoneInfo("Europe/Berlin")

@@ -17,6 +17,7 @@ use crate::common::shown::{self, ShownRecord};
 use crate::common::simulated::SimulatedCluster;
 use crate::common::size::{scaled, some_of};
 use crate::common::{logs, sample};
+use crate::questions::quiet_if_ended;
 use crate::questions::{quiet, run, says};
 
 /// Returns the records of all pieces, and the length of each line.
@@ -41,9 +42,11 @@ proptest! {
         let directory = plan.write(&model);
         let from = model.segments[0].base + skipped[0];
         let to = from.max(model.log_end() + 2 - skipped[1]);
-        let committed = if is_committed { "--committed" } else { "" };
-        let (records, _) = pieces(directory.spec(), &format!("t --size {size} --from {from} --to {to} {committed}"));
-        let mut expected = model.records(if is_committed { Isolation::Committed } else { Isolation::Uncommitted });
+        let committed = if is_committed { "" } else { "-o isolation=read_uncommitted" };
+        // A start that the log lacks is a fault.
+        let option = if (model.start()..=model.log_end()).contains(&from) { "" } else { "-o on_damage=skip" };
+        let (records, _) = pieces(&format!("{option} {}", directory.spec()), &format!("t --size {size} --from {from} --to {to} {committed}"));
+        let mut expected = model.records(if is_committed { Isolation::AtRest } else { Isolation::Uncommitted });
         expected.retain(|record| (from..to).contains(&record.offset));
         prop_assert_eq!(model::tsv(&records), model::tsv(&expected));
     }
@@ -65,8 +68,10 @@ fn the_pieces_of_real_logs_have_the_records_of_kafkas_consumer() {
             .sum();
         let source = format!("-o on_damage=skip {}", partition.dir.parent().unwrap().display());
         let flags = format!("{}/{} --size {}", partition.topic, partition.number, bytes / 4 + 1);
-        let committed = partition.committed_differ().map(|records| ("--committed", records));
-        for (isolation, expected) in [("", partition.records())].into_iter().chain(committed) {
+        let committed = partition.committed_differ().map(|_| ("", partition.committed_at_rest()));
+        for (isolation, expected) in
+            [("-o isolation=read_uncommitted", partition.records())].into_iter().chain(committed)
+        {
             let (records, lines) = pieces(&source, &format!("{flags} {isolation}"));
             assert!(
                 records == Vec::from_iter(expected.iter().map(ShownRecord::from)),
@@ -94,12 +99,12 @@ fn each_kind_of_files_is_read_in_pieces_from_any_directory() {
             ("customers", "--from 700", "--format log"),
             ("app-logs", "", "--format log --where '.offset % 97 == 0'"),
         ]) {
-            let whole = quiet(&data, &format!("topicfs cat {chosen} {shown} data '{topic}/*/log'"));
+            let whole = quiet_if_ended(&data, &format!("topicfs cat {chosen} {shown} data '{topic}/*/log'"));
             let script = format!(
                 "topicfs splits --size 60K {chosen} {source} {topic} > lines
                  mkdir -p other; cd other; mv ../lines .; XDG_CACHE_HOME=$PWD/cache {READ_ALL} {shown} ../{source}; test ! -e cache"
             );
-            assert!(quiet(&data, &script) == whole && !whole.is_empty(), "{script}");
+            assert!(quiet_if_ended(&data, &script) == whole && !whole.is_empty(), "{script}");
         }
     }
     says(
@@ -206,7 +211,7 @@ fn a_line_says_what_it_has_and_is_refused_elsewhere() {
     let data = sample::data();
     let lines = quiet(
         &data,
-        "topicfs splits --size 100K data orders/0 | tee lines; head -1 lines > one; cp -r data copy",
+        "topicfs splits --size 100K -o isolation=read_uncommitted data orders/0 | tee lines; head -1 lines > one; cp -r data copy",
     );
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.len() == 3 && lines[0]["from"] == 0 && lines[0]["to"] == lines[1]["from"], "{lines:?}");
@@ -214,7 +219,7 @@ fn a_line_says_what_it_has_and_is_refused_elsewhere() {
     assert_eq!(lines[0]["to"], quiet(&data, "topicfs cat --split @one data").lines().count());
     for (script, message) in [
         ("cat --split @one copy", "the split was planned for"),
-        ("cat --split @one --committed data", "planned without --committed"),
+        ("cat --split @one --committed data", "planned with isolation=read_uncommitted"),
         ("cat --split @one data orders", "cannot be used with"),
         ("cat --split @one --from 5 data", "cannot be used with"),
         ("cat --split @lines data", "expected one line of `topicfs splits`"),

@@ -16,7 +16,7 @@ use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::size::scaled;
 use crate::common::store::Store;
-use crate::questions::{quiet, run};
+use crate::questions::{HAS_NOT_ENDED, quiet, quiet_if_ended, run};
 
 const UNLISTED: &str = "is aborted, but no transaction index says so";
 /// A tiered store has an id in the name of each partition and segment.
@@ -52,7 +52,7 @@ impl History {
 
     fn committed(&self, offsets: &Range<i64>) -> Vec<ShownRecord> {
         let model = Model { segments: vec![self.segment(0..self.0.len())], ..Model::default() };
-        let mut records = model.records(Isolation::Committed);
+        let mut records = model.records(Isolation::AtRest);
         records.retain(|record| offsets.contains(&record.offset));
         records
     }
@@ -170,7 +170,8 @@ fn no_loss_of_transaction_indexes_lets_aborted_records_pass() {
     let mut codes = Vec::new();
     for (seed, flags, expected, has_loss) in cases {
         let (code, records, said) = read_pieces(&store, &format!("s3://logs/all/{seed}"), &flags);
-        let is_right = code == 0 && said.is_empty() && records == expected;
+        let is_quiet = said.lines().all(|line| line.contains(HAS_NOT_ENDED));
+        let is_right = code == 0 && is_quiet && records == expected;
         assert!(is_right || has_loss && code != 0 && said.contains(UNLISTED), "seed {seed}, {flags}: {said}");
         codes.push(code);
     }
@@ -194,7 +195,7 @@ fn the_loss_of_any_transaction_index_is_named_by_some_piece() {
             store.upload(data.path(), &prefix);
             read_pieces(&store, &format!("s3://logs/{prefix}"), "--size 1")
         };
-        assert!(read(format!("{seed}-whole")) == (0, model.records(Isolation::Committed), String::new()));
+        assert!(read(format!("{seed}-whole")) == (0, model.records(Isolation::AtRest), String::new()));
         for Segment { base, .. } in &model.segments {
             let index = data.file(*base, "txnindex");
             let Ok(bytes) = fs::read(&index) else { continue };
@@ -300,7 +301,7 @@ fn the_pieces_of_real_transactions_are_planned_without_a_scan() {
     let mut refusals = 0;
     for partition in &partitions {
         let name = format!("{}/{}", partition.topic, partition.number);
-        let expected = Vec::from_iter(partition.committed().iter().map(ShownRecord::from));
+        let expected = Vec::from_iter(partition.committed_at_rest().iter().map(ShownRecord::from));
         let plan = |source| format!("topicfs splits --committed --size 1K {source} {name} > lines");
         let read = |source| format!("{READ_ALL} --format jsonl {source}");
         // The last two segments of a data directory tell where the log ends, and which transactions are open.
@@ -357,7 +358,7 @@ fn check_runs(seed: u64, runs: usize, options: &str) -> TempDir {
         let expected = history.committed(&(start..i64::MAX));
         let script = format!("topicfs splits --committed --size 300 b > lines; {READ_ALL} --format jsonl b");
         for script in [&script, "topicfs cat b t/0@committed/log.jsonl"] {
-            let records = shown::records(quiet(&scratch, script).as_bytes());
+            let records = shown::records(quiet_if_ended(&scratch, script).as_bytes());
             assert!(records == expected, "seed {seed}, run {number}: {script}");
         }
     }
@@ -385,7 +386,7 @@ fn a_backup_whose_writer_has_not_noted_transactions_is_scanned() {
     for partition in case.partitions().iter().filter(|one| !one.topic.starts_with("__")) {
         let name = format!("{}/{}", partition.topic, partition.number);
         let script = format!("topicfs splits --committed b {name} > lines; {READ_ALL} --format jsonl b");
-        let expected = Vec::from_iter(partition.committed().iter().map(ShownRecord::from));
+        let expected = Vec::from_iter(partition.committed_at_rest().iter().map(ShownRecord::from));
         assert!(shown::records(quiet(&old, &script).as_bytes()) == expected, "{name}");
     }
 }

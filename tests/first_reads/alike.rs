@@ -64,7 +64,7 @@ fn check_random_commands(
     for _ in 0..12 {
         let partition = (numbers.below(2) == 0).then(|| numbers.below(partitions));
         let (view, isolation) =
-            [("", Isolation::Uncommitted), ("@committed", Isolation::Committed)][numbers.below(2)];
+            [("@uncommitted", Isolation::Uncommitted), ("", Isolation::Committed)][numbers.below(2)];
         let (name, render) = [("log", model::text as fn(&[ShownRecord]) -> Vec<u8>), ("log.tsv", model::tsv)]
             [numbers.below(2)];
         let path =
@@ -175,17 +175,20 @@ fn a_long_merge_reports_a_corrupt_batch_once_and_has_all_other_records() {
         let expected = model::text(&topic.merged(Isolation::Uncommitted));
         let directory = tempfile::tempdir().unwrap();
         topic.write(&directory.path().join("data"));
-        let (output, said) = run(&directory, 0, "topicfs cat data t");
+        let (output, said) = run(&directory, 1, "topicfs cat data t@uncommitted");
         assert!(output.as_bytes() == expected && said.lines().count() == 1, "seed {seed}: {said}");
-        let (output, _) = run(&directory, 1, "topicfs cat -o on_damage=error data t");
+        let (output, _) = run(&directory, 1, "topicfs cat -o on_damage=error data t@uncommitted");
         assert!(
             sound.starts_with(output.as_bytes()) && expected.starts_with(output.as_bytes()),
             "seed {seed}"
         );
 
         let Some(mounted) = Mounted::new(directory.path().join("data")) else { continue };
-        assert!(quiet(&mounted.point(), "cat t/all/log").as_bytes() == expected, "seed {seed}");
-        let file = File::open(mounted.path("t/all/log")).unwrap();
+        assert!(
+            quiet(&mounted.point(), "cat t@uncommitted@salvaged/log").as_bytes() == expected,
+            "seed {seed}"
+        );
+        let file = File::open(mounted.path("t@uncommitted@salvaged/log")).unwrap();
         for at in (0..10).map(|_| numbers.below(expected.len() - 5000)) {
             let mut again = [0; 5000];
             file.read_exact_at(&mut again, at as u64).unwrap();
@@ -216,7 +219,7 @@ fn a_merge_that_is_read_backwards_has_the_same_bytes_and_is_rendered_few_times()
         let data = tempfile::tempdir().unwrap();
         topic.write(data.path());
         let Some(mounted) = Mounted::new(data.path()) else { return };
-        let file = File::open(mounted.path("t/all/log")).unwrap();
+        let file = File::open(mounted.path("t/all@uncommitted/log")).unwrap();
         let mut end = expected.len();
         while end > 0 {
             let start = end.saturating_sub(1 + numbers.below(16_384));

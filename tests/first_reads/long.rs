@@ -40,12 +40,12 @@ fn long_topic(partitions: usize) -> (SimulatedCluster, TempDir) {
 
 fn check(partitions: usize, commands: &[&str]) {
     let (cluster, directory) = long_topic(partitions);
-    let cat = format!("rm -rf cache; topicfs cat -o cache_dir=$PWD/cache {}", cluster.spec());
+    let cat = format!("rm -rf cache; topicfs cat -o cache=on,cache_dir=$PWD/cache {}", cluster.spec());
     for arguments in commands {
         // A crowded machine can make the cluster seem far away.
         wait_until(arguments, || {
-            let cached =
-                quiet(&directory, &format!("{cat} {arguments} | cmp - expected; du -sb cache | cut -f 1"));
+            let read = format!("{cat} -o isolation=read_uncommitted {arguments} | cmp - expected");
+            let cached = quiet(&directory, &format!("{read}; du -sb cache | cut -f 1"));
             let traffic = cluster.take_traffic();
             assert!(traffic.batch_bytes < TOPIC_BYTES * 21 / 20, "{arguments}: {traffic:?}");
             cached.trim().parse::<usize>().unwrap() < TOPIC_BYTES / 2
@@ -58,6 +58,11 @@ fn check(partitions: usize, commands: &[&str]) {
         quiet(&directory, &format!("{cat} {arguments} | cmp - <(cat {})", "expected ".repeat(copies)));
         let traffic = cluster.take_traffic();
         assert!(traffic.batch_bytes < TOPIC_BYTES * 21 / 20, "{arguments}: {traffic:?}");
+    }
+    for arguments in commands.iter().chain(&["t --committed", "t --from 0 --committed"]) {
+        quiet(&directory, &format!("{cat} -o cache=sizes {arguments} | cmp - expected"));
+        let traffic = cluster.take_traffic();
+        assert!(traffic.batch_bytes < TOPIC_BYTES * 21 / 20, "cache=sizes, {arguments}: {traffic:?}");
     }
 }
 

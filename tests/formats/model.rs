@@ -15,10 +15,10 @@ use proptest::prelude::*;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::opened::options::topic_options::TopicOptions;
-use topicfs::internals::opened::options::{CacheOptions, Options};
+use topicfs::internals::opened::options::{Cache, CacheOptions, Options};
 use topicfs::internals::view::formats::format::Formats;
 use topicfs::internals::view::formats::template::Template;
-use topicfs::internals::view::scope::Effort;
+use topicfs::internals::view::scope::{Effort, Isolation as Level};
 
 const FORMATS: [&str; 5] = ["txt", "jsonl", "tsv", "log", "own"];
 
@@ -32,7 +32,7 @@ struct Checked<'a> {
 
 impl<'a> Checked<'a> {
     fn new(model: &'a Model, isolation: Isolation) -> Self {
-        let path = if isolation == Isolation::Committed { "t/0@committed" } else { "t/0" };
+        let path = if isolation == Isolation::Uncommitted { "t/0@uncommitted" } else { "t/0@committed" };
         Self { model, isolation, path, records: model.records(isolation) }
     }
 
@@ -233,13 +233,14 @@ fn assert_same(what: &str, expected: &[ShownRecord], shown: &[ShownRecord]) {
 fn options() -> Options {
     let mut formats = Formats::default();
     formats.add("own", Template::parse(model::TEMPLATE).unwrap()).unwrap();
-    let topic = TopicOptions { tail_records: 5, ..TopicOptions::default() };
+    let topic =
+        TopicOptions { tail_records: 5, isolation: Level::ReadUncommitted, ..TopicOptions::default() };
     Options { topic: topic.choices(), formats: formats.into(), ..Options::default() }
 }
 
 fn check_everything(directory: &Directory, model: &Model, seed: u64) {
     let mut numbers = Numbers::new(seed);
-    for isolation in [Isolation::Uncommitted, Isolation::Committed] {
+    for isolation in [Isolation::Uncommitted, Isolation::AtRest] {
         let checked = Checked::new(model, isolation);
         checked.check_all(&shown::open(directory.spec(), options()), &mut numbers);
         checked.check_seeks(|| shown::open(directory.spec(), options()), &mut numbers);
@@ -274,7 +275,7 @@ proptest! {
         let cache = tempfile::tempdir().unwrap();
         let options = || Options { cache: CacheOptions { directory: Some(cache.path().to_owned()), ..CacheOptions::default() }, ..options() };
         let open = || shown::open(directory.spec(), options());
-        for isolation in [Isolation::Uncommitted, Isolation::Committed] {
+        for isolation in [Isolation::Uncommitted, Isolation::AtRest] {
             let checked = Checked::new(&model, isolation);
             for _ in 0..2 {
                 checked.check_formats(&open(), "log", checked.start(), checked.end());
@@ -330,7 +331,7 @@ proptest! {
         }
         model.checkpoint = Some(model.start().min(model.log_end()));
         let (cluster, cache) = (FakeCluster::start(&model), tempfile::tempdir().unwrap());
-        let open = || shown::open(&cluster.spec(), Options { cache: CacheOptions { directory: Some(cache.path().to_owned()), ..CacheOptions::default() }, ..options() });
+        let open = || shown::open(&cluster.spec(), Options { cache: CacheOptions { mode: Cache::On, directory: Some(cache.path().to_owned()), ..CacheOptions::default() }, ..options() });
         let mut numbers = Numbers::new(plan.seed);
         let mut check = |fs: &Fs, model: &Model| {
             for isolation in [Isolation::Committed, Isolation::Uncommitted] {
@@ -338,7 +339,7 @@ proptest! {
                 wait_until("the new end is known", || {
                     let read = |name| shown::read(fs, &format!("{}/offsets/{name}", checked.path));
                     ["earliest", "latest"].map(read).concat() == format!("{}\n{}\n", checked.start(), checked.end()).as_bytes()
-                        && shown::read(fs, "t/0/offsets/latest") == format!("{}\n", model.log_end()).as_bytes()
+                        && shown::read(fs, "t/0@uncommitted/offsets/latest") == format!("{}\n", model.log_end()).as_bytes()
                 });
                 checked.check_range(fs, &mut numbers);
                 checked.check_files_of_any_source(fs, &mut numbers);
@@ -458,6 +459,7 @@ proptest! {
     ) {
         let model = plan.model();
         let directory = plan.write(&model);
+        let _lock = model::lock_as_broker(directory.path());
         let fs = shown::open(directory.spec(), options());
         let mut growing = Growing { model, directory, fs: &fs };
         growing.check();
@@ -465,9 +467,9 @@ proptest! {
         let held: Vec<_> = ["log", "log.jsonl", "tail.tsv"]
             .iter()
             .map(|name| {
-                let node = fs.resolve(&format!("t/0/{name}")).unwrap();
+                let node = fs.resolve(&format!("t/0@uncommitted/{name}")).unwrap();
                 let content = fs.content(0, &node).unwrap();
-                let before = shown::read(&fs, &format!("t/0/{name}"));
+                let before = shown::read(&fs, &format!("t/0@uncommitted/{name}"));
                 (*name, content, before)
             })
             .collect();
@@ -546,6 +548,7 @@ fn open_committed_logs_grow_when_an_old_transaction_ends() {
     let directory = Directory::default();
     directory.write_segment(0, &batches::encode(&transaction)[0].bytes);
     directory.write_segment(2, &batches::encode(&plan(2, 3, Compression::None))[0].bytes);
+    let _lock = model::lock_as_broker(directory.path());
     let fs = shown::open(directory.spec(), options());
     let content = fs.content(0, &fs.resolve("t/0@committed/log").unwrap()).unwrap();
     let read = || {
@@ -566,6 +569,7 @@ fn deleted_records_stay_hidden_when_their_transaction_commits() {
     directory.write_segment(0, &batches::encode(&transaction)[0].bytes);
     directory.append(0, &batches::encode(&plan(2, 4, Compression::None))[0].bytes);
     directory.set_log_start(3);
+    let _lock = model::lock_as_broker(directory.path());
     let fs = shown::open(directory.spec(), options());
     let names = ["log", "tail", "by-segment/00000000000000000000", "by-offset/0...txt", "by-time/1970.txt"];
     let read = |name| shown::text(&fs, &format!("t/0@committed/{name}"));

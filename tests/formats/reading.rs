@@ -93,9 +93,18 @@ fn damage(problems: &[u8]) -> Vec<String> {
     text.lines().filter(|line| !line.contains("\tzero-tail\t")).map(str::to_owned).collect()
 }
 
+fn all_records() -> Options {
+    TopicOptions { isolation: Isolation::ReadUncommitted, ..TopicOptions::default() }.into()
+}
+
+/// A cluster ends at its last stable offset.
+fn committed_in(fs: &Fs, partition: &Partition) -> Vec<ExpectedRecord> {
+    if fs.source.brokers().is_some() { partition.committed() } else { partition.committed_at_rest() }
+}
+
 #[test]
 fn log_jsonl_equals_the_consumers_records() {
-    let checked = for_each_partition(&Options::default(), |fs, path, partition| {
+    let checked = for_each_partition(&all_records(), |fs, path, partition| {
         let lines = shown::read(fs, &format!("{path}/log.jsonl"));
         let what = partition.dir.display().to_string();
         assert_same(&what, &partition.records(), &shown::records(&lines));
@@ -107,13 +116,11 @@ fn log_jsonl_equals_the_consumers_records() {
 
 #[test]
 fn read_committed_equals_the_consumers_records() {
-    let options: Options =
-        TopicOptions { isolation: Isolation::ReadCommitted, ..TopicOptions::default() }.into();
     let mut differing = 0;
-    for_each_partition(&options, |fs, path, partition| {
+    for_each_partition(&Options::default(), |fs, path, partition| {
         let lines = shown::read(fs, &format!("{path}/log.jsonl"));
         let what = partition.dir.display().to_string();
-        assert_same(&what, &partition.committed(), &shown::records(&lines));
+        assert_same(&what, &committed_in(fs, partition), &shown::records(&lines));
         differing += usize::from(partition.committed_differ().is_some());
     });
     assert!(differing > 5, "{differing} partitions with transactions");
@@ -121,10 +128,10 @@ fn read_committed_equals_the_consumers_records() {
 
 #[test]
 fn the_suffix_at_committed_selects_read_committed() {
-    for_each_partition(&Options::default(), |fs, path, partition| {
-        if let Some(committed) = partition.committed_differ() {
+    for_each_partition(&all_records(), |fs, path, partition| {
+        if partition.committed_differ().is_some() {
             let lines = shown::read(fs, &format!("{path}@committed/log.jsonl"));
-            assert_same(path, &committed, &shown::records(&lines));
+            assert_same(path, &committed_in(fs, partition), &shown::records(&lines));
         }
     });
 }
@@ -132,7 +139,7 @@ fn the_suffix_at_committed_selects_read_committed() {
 #[test]
 fn by_offset_returns_the_exact_value() {
     let mut records = 0;
-    for_each_partition(&Options::default(), |fs, path, partition| {
+    for_each_partition(&all_records(), |fs, path, partition| {
         for record in some_of(partition.records()) {
             let file = format!("{path}/by-offset/{}", record.offset);
             assert_eq!(shown::read(fs, &file), record.value.clone().unwrap_or_default(), "{file}");
@@ -145,7 +152,7 @@ fn by_offset_returns_the_exact_value() {
 
 #[test]
 fn by_segment_files_add_up_to_the_log() {
-    for_each_partition(&Options::default(), |fs, path, _| {
+    for_each_partition(&all_records(), |fs, path, _| {
         if fs.source.tree().topics.values().flatten().any(|partition| partition.is_live()) {
             assert!(!shown::names(fs, path).iter().any(|name| name == "by-segment"));
             return;

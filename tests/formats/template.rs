@@ -304,13 +304,13 @@ fn each_topic_has_its_own_options() {
     let topic =
         case.partitions().into_iter().find(|partition| partition.committed() != partition.records()).unwrap();
     let yaml =
-        format!("topics:\n  '*': {{tail_records: 3}}\n  {}: {{isolation: read_committed}}\n", topic.topic);
+        format!("topics:\n  '*': {{tail_records: 3}}\n  {}: {{isolation: read_uncommitted}}\n", topic.topic);
     let fs = open(&case.data(), &yaml);
     for partition in case.partitions() {
         let path = format!("{}/{}", partition.topic, partition.number);
         let read = shown::records(&shown::read(&fs, &format!("{path}/log.jsonl")));
-        let is_committed = partition.topic == topic.topic;
-        let expected = if is_committed { partition.committed() } else { partition.records() };
+        let is_committed = partition.topic != topic.topic;
+        let expected = if is_committed { partition.committed_at_rest() } else { partition.records() };
         assert_eq!(read.len(), expected.len(), "{path}");
         let tail = shown::records(&shown::read(&fs, &format!("{path}/tail.jsonl")));
         assert_eq!(tail.len(), expected.len().min(3), "{path}");
@@ -327,7 +327,7 @@ fn each_topic_has_its_own_options() {
     let fs = open(source.path(), "topics:\n  old-1: {on_damage: error}\n");
     assert_eq!(shown::read(&fs, "old-0/0/log"), b"\n\n");
     let error = shown::try_read(&fs, "old-1/0/log").unwrap_err().to_string();
-    assert!(error.contains("on_damage is error"), "{error}");
+    assert!(error.contains("corrupt or missing data before offset"), "{error}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
+use crate::questions::HAS_NOT_ENDED;
 use topicfs::{Cause, Error, Gap, Outcome, Record, Selection, Topics};
 
 use super::readers::example;
@@ -112,9 +113,14 @@ fn the_fixtures_give_the_records_that_kafka_commits() {
             });
             ControlFlow::Continue(())
         });
-        assert_eq!(outcome.unwrap().gaps(), []);
+        let outcome = outcome.unwrap();
         assert!(
-            got.into_iter().eq(partition.committed().iter().map(ShownRecord::from)),
+            outcome.gaps().iter().all(|gap| gap.to_string().contains(HAS_NOT_ENDED)),
+            "{:?}",
+            outcome.gaps()
+        );
+        assert!(
+            got.into_iter().eq(partition.committed_at_rest().iter().map(ShownRecord::from)),
             "{}",
             partition.dir.display()
         );

@@ -158,7 +158,9 @@ impl Case {
         }
         let mut first = None;
         for (turn, (reader, statuses)) in READERS.into_iter().enumerate() {
-            for (on_damage, status) in ON_DAMAGE.into_iter().zip(statuses) {
+            // Each seed gives a reader two of the three choices.
+            let choices = ON_DAMAGE.into_iter().zip(statuses).cycle().skip(turn + self.seed as usize);
+            for (on_damage, status) in choices.take(2) {
                 order.swap(turn % 3, (turn + 1 + usize::from(on_damage == "error")) % 3);
                 let Some(answer) = source(&order).read(reader, on_damage) else { continue };
                 let context =

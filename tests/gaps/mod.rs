@@ -5,16 +5,20 @@
 //! | `history`, `disks` | a model of three brokers; their data directories, and the loss of files |
 //! | `readers`, `law` | each way to read a topic; the law that all of them keep |
 //! | `selections` | the law for ranges, times, keys and counts |
+//! | `producers` | the law for random logs with transactions, late records, retention and damage, with no option |
+//! | `defaults` | what a user gets with no option, and under `@salvaged` |
 //! | `table` | the exit status of each command for each kind of gap |
 //! | `indexes` | cuts that only an index shows |
 //! | `replicas`, `uploads` | copies that can't be told apart; the segments of several leaders in a tiered store |
 //! | `resume`, `api` | `copy --resume` of a source that has changed; the public API |
 
 mod api;
+mod defaults;
 mod disks;
 mod history;
 mod indexes;
 mod law;
+mod producers;
 mod readers;
 mod replicas;
 mod resume;

@@ -11,28 +11,30 @@ use crate::common::script::sh;
 use crate::common::skipping::skip;
 use crate::common::store::Store;
 
-/// A reader's name, and its exit status at a fault: by default, and with `on_damage=error`.
-pub type Reader = (&'static str, [i32; 2]);
+/// A reader's name, and its exit status at a fault for each of [`ON_DAMAGE`].
+pub type Reader = (&'static str, [i32; 3]);
 
 pub const READERS: [Reader; 16] = [
-    ("cat", [0, 1]),
-    ("cat of each partition", [0, 1]),
-    ("cat of a period", [0, 1]),
-    ("cat with a filter", [0, 1]),
-    ("cat with a bookmark", [1, 1]),
-    ("head", [0, 1]),
-    ("tail", [0, 1]),
-    ("tail with a filter", [0, 1]),
-    ("grep", [2, 2]),
-    ("grep backwards", [2, 2]),
-    ("splits", [0, 1]),
-    ("copy", [1, 2]),
-    ("backup", [1, 1]),
-    ("mount", [0, 1]),
-    ("api", [0, 1]),
-    ("example", [1, 1]),
+    ("cat", [0, 1, 1]),
+    ("cat of each partition", [0, 1, 1]),
+    ("cat of a period", [0, 1, 1]),
+    ("cat with a filter", [0, 1, 1]),
+    ("cat with a bookmark", [1, 1, 1]),
+    ("head", [0, 1, 1]),
+    ("tail", [0, 1, 1]),
+    ("tail with a filter", [0, 1, 1]),
+    ("grep", [2, 2, 2]),
+    ("grep backwards", [2, 2, 2]),
+    ("splits", [0, 1, 1]),
+    ("copy", [1, 2, 1]),
+    ("backup", [1, 1, 1]),
+    ("mount", [0, 1, 1]),
+    ("api", [0, 1, 1]),
+    ("example", [1, 1, 1]),
 ];
-pub const ON_DAMAGE: [&str; 2] = ["skip", "error"];
+/// Stands for a user who doesn't set `on_damage`.
+pub const DEFAULT: &str = "default";
+pub const ON_DAMAGE: [&str; 3] = ["skip", "error", DEFAULT];
 
 /// Both the run and its readers have to tell of a fault. The run's remarks about groups and configurations are left out.
 const BACKUP: &str = "rm -rf backup; topicfs backup -o $O $S backup t >/dev/null 2>said; saved=$?
@@ -102,7 +104,8 @@ impl Source<'_> {
     }
 
     fn options(&self, on_damage: &str) -> String {
-        format!("isolation=read_committed,on_damage={on_damage},cache_dir={}/cache", self.directory.display())
+        let choice = if on_damage == DEFAULT { String::new() } else { format!(",on_damage={on_damage}") };
+        format!("isolation=read_committed{choice},cache_dir={}/cache", self.directory.display())
     }
 
     fn read_mount(&self, on_damage: &str) -> Option<Answer> {
@@ -120,7 +123,9 @@ impl Source<'_> {
     fn read_api(&self, on_damage: &str) -> Answer {
         let topics = Topics::open(&self.spec, &[&self.options(on_damage)]).unwrap();
         let mut lines = Vec::new();
-        let outcome = topics.select("t").skip_gaps().for_each(|record| {
+        let selection =
+            if on_damage == DEFAULT { topics.select("t") } else { topics.select("t").skip_gaps() };
+        let outcome = selection.for_each(|record| {
             lines.push(String::from_utf8_lossy(record.value().unwrap()).into_owned());
             ControlFlow::Continue(())
         });

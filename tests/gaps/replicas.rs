@@ -58,7 +58,7 @@ fn a_copy_refuses_replicas_that_cannot_be_told_apart() {
             assert!(said.contains(cause) && said.contains("pass only the correct one"), "{said}");
             assert!(!directory.path().join("copy").exists());
             run(&directory, 2, &format!("topicfs grep . {source} t"));
-            let (output, said) = run(&directory, 0, &format!("topicfs cat {source} t"));
+            let (output, said) = run(&directory, 1, &format!("topicfs cat {source} t"));
             assert!(said.contains(cause), "{said}");
             output
         });

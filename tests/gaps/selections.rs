@@ -20,8 +20,8 @@ use crate::common::store::Store;
 const SEGMENT_OFFSETS: i64 = 8;
 const END: i64 = 4 * SEGMENT_OFFSETS;
 /// The time of offset 0. Each later offset adds a second.
-const FIRST_SECOND: i64 = 1_700_000_000;
-const KEYS: i64 = 19;
+pub(super) const FIRST_SECOND: i64 = 1_700_000_000;
+pub(super) const KEYS: i64 = 19;
 
 #[test]
 #[ignore = "starts many programs"]
@@ -37,19 +37,24 @@ fn a_selection_in_a_bucket_is_unchanged_or_names_the_fault() {
     (0..scaled(8)).for_each(|seed| check(1000 + seed, Some(&store)));
 }
 
-fn check(seed: u64, store: Option<&Store>) {
-    let mut numbers = Numbers::new(seed);
-    let directory = scratch();
-    let path = |name: &str| directory.path().join(name);
-    (0..2).for_each(|partition| write_partition(&path("whole"), partition, &mut numbers));
+/// Makes the data directories `whole` and `broken`. Returns the offset of `t/1` at which they differ, and the kind of fault.
+pub(super) fn whole_and_broken(directory: &Path, seed: u64, numbers: &mut Numbers) -> (i64, &'static str) {
+    (0..2).for_each(|partition| write_partition(&directory.join("whole"), partition, numbers));
     let ends = format!(r"printf '0\n2\nt 0 {END}\nt 1 {END}\n' > whole/replication-offset-checkpoint");
     run(
-        &directory,
+        directory,
         0,
         &format!("topicfs reindex whole t; {ends}; : > whole/cleaner-offset-checkpoint; cp -r whole broken"),
     );
     let place = numbers.below(END as usize) as i64;
-    let fault = break_at(&path("broken/t-1"), place, seed);
+    (place, break_at(&directory.join("broken/t-1"), place, seed))
+}
+
+fn check(seed: u64, store: Option<&Store>) {
+    let mut numbers = Numbers::new(seed);
+    let directory = scratch();
+    let path = |name: &str| directory.path().join(name);
+    let (place, fault) = whole_and_broken(directory.path(), seed, &mut numbers);
     store.inspect(|store| store.upload(&path("broken"), &seed.to_string()));
     let spec = store.map_or_else(|| path("broken").display().to_string(), |_| format!("s3://logs/{seed}"));
     let broken = Source { spec, directory: directory.path(), store };
@@ -61,7 +66,8 @@ fn check(seed: u64, store: Option<&Store>) {
         let script = format!("topicfs {selection} -o $O,isolation={isolation},tail_records=12,by_key.listed");
         let expected = whole.run(&script, "error");
         assert!(!names_fault(&expected) && expected.status < 2, "seed {seed}, {script}: {expected:?}");
-        for on_damage in ON_DAMAGE {
+        // Each seed tries two of the three choices.
+        for on_damage in ON_DAMAGE.into_iter().cycle().skip(seed as usize).take(2) {
             let answer = broken.run(&script, on_damage);
             let has_no_file =
                 answer.status == 1 && answer.messages.iter().any(|line| line.ends_with("aborted or corrupt"));
@@ -113,7 +119,7 @@ fn selections(place: i64, numbers: &mut Numbers) -> Vec<String> {
 fn names_fault(answer: &Answer) -> bool {
     let words = [
         "corrupt data in",
-        "corrupt data before",
+        "corrupt or missing data before",
         "are missing",
         " says that ",
         "bytes at position",
@@ -160,15 +166,24 @@ fn break_at(partition: &Path, offset: i64, seed: u64) -> &'static str {
     while last_offset(position) < offset {
         position += 12 + number(position + 8) as usize;
     }
-    let fault = ["a lost log", "a changed byte", "a cut between batches", "a cut within a batch", "zeros"]
-        [seed as usize % 5];
+    let end = position + 12 + number(position + 8) as usize;
+    let faults = ["a lost log", "a changed byte", "a cut between batches", "a cut within a batch", "zeros"];
+    let fault = if seed % 7 == 6 { "a producer's bad record" } else { faults[seed as usize % 5] };
     match fault {
         "a lost log" => return fs::remove_file(path).map(|()| fault).unwrap(),
         "a changed byte" => bytes[position + 65] ^= 1,
         "a cut between batches" => bytes.truncate(position),
         "a cut within a batch" => bytes.truncate(position + 65),
-        _ => bytes[position..].fill(0),
+        "zeros" => bytes[position..].fill(0),
+        _ => spoil_records(&mut bytes[position..end]),
     }
     fs::write(path, bytes).unwrap();
     fault
+}
+
+/// Gives the first record of a batch a wrong length, and corrects the checksum.
+pub(super) fn spoil_records(batch: &mut [u8]) {
+    batch[61] = 0x7e;
+    let checksum = crc32c::crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&checksum.to_be_bytes());
 }

@@ -1,9 +1,10 @@
 //! The status and the message of each reader for each kind of gap, and the ranges that a gap concerns.
 
+use crate::questions::HAS_NOT_ENDED;
 use tempfile::TempDir;
 use topicfs::internals::write::append::lock::DirectoryLock;
 
-use super::readers::{ON_DAMAGE, READERS, Source};
+use super::readers::{DEFAULT, ON_DAMAGE, READERS, Source};
 use super::run;
 use crate::common::fixtures;
 use crate::common::mounted::{Mounted, has};
@@ -11,14 +12,14 @@ use crate::common::script::made_by;
 use crate::common::size::some_of;
 use crate::common::store::Store;
 
-const FIRST: &str = "d/t-1/00000000000000000000";
-const MIDDLE: &str = "d/t-1/00000000000000000010";
-const LAST: &str = "d/t-1/00000000000000000020";
+pub(super) const FIRST: &str = "d/t-1/00000000000000000000";
+pub(super) const MIDDLE: &str = "d/t-1/00000000000000000010";
+pub(super) const LAST: &str = "d/t-1/00000000000000000020";
 /// Lets a leader epoch begin behind the end of `t/1`.
 const LATE_EPOCH: &str = r"printf '0\n2\n0 0\n1 35\n' > d/t-1/leader-epoch-checkpoint";
 
 /// Makes `d` with two partitions, and runs `change`. `t/1` has three segments of ten records, one record a second.
-fn data(change: &str) -> TempDir {
+pub(super) fn data(change: &str) -> TempDir {
     made_by(&format!(
         r#"mkdir d; topicfs append --create --partitions 2 d t </dev/null; echo zero | topicfs append d t/0
         for tens in 0 1 2; do
@@ -123,32 +124,30 @@ fn the_sound_fixtures_raise_no_alarm() {
                 "topicfs cat --log-level warn -o on_damage=error,isolation=read_committed {data:?} '*/[0-9]*/log' >/dev/null"
             );
             let (_, said) = run(&scratch, 0, &script);
-            assert!(!said.contains("WARN"), "{}: {said}", data.display());
+            assert!(said.lines().all(|line| line.contains(HAS_NOT_ENDED)), "{}: {said}", data.display());
         }
     }
 }
 
 #[test]
-fn a_directory_with_some_partitions_says_so_once_when_the_whole_topic_is_read() {
-    for absent in [0, 1] {
+fn a_directory_with_some_partitions_fails_a_read_of_the_whole_topic_and_says_so_once() {
+    for (absent, on_damage) in [(0, "skip"), (1, "error"), (0, DEFAULT)] {
         let directory = data(&format!("rm -r d/t-{absent}"));
-        for (reader, _) in READERS {
-            let Some(answer) = source(&directory, "d").read(reader, "error") else { continue };
-            let notes = answer
-                .messages
-                .iter()
-                .filter(|line| line.contains(&format!("t/{absent}, which the source doesn't hold")));
-            assert_eq!(
-                notes.count(),
-                usize::from(reader != "cat of each partition"),
-                "{reader}: {answer:#?}"
-            );
-            assert_eq!(
-                answer.status,
-                i32::from(["splits", "copy", "example"].contains(&reader)),
-                "{reader}: {answer:#?}"
-            );
+        for (reader, statuses) in READERS {
+            let Some(answer) = source(&directory, "d").read(reader, on_damage) else { continue };
+            let context = format!("{reader}, on_damage={on_damage}: {answer:#?}");
+            let is_whole = reader != "cat of each partition";
+            let message = format!("t/{absent}, which the source doesn't hold; 't/*' means the others");
+            let notes = answer.messages.iter().filter(|line| line.contains(&message));
+            assert_eq!(notes.count(), usize::from(is_whole), "{context}");
+            let fails = is_whole && on_damage != "skip" || ["copy", "backup", "example"].contains(&reader);
+            assert_eq!(answer.status, if fails { statuses[2] } else { 0 }, "{context}");
         }
+        run(
+            &directory,
+            0,
+            "topicfs cat d 't/*'; topicfs grep '' d 't/*'; topicfs grep '' d; topicfs topics d",
+        );
         run(&directory, 1, "topicfs verify d");
     }
 }
@@ -159,6 +158,7 @@ fn a_hole_concerns_exactly_the_selections_that_may_have_had_its_records() {
     for (from, to) in [(0, 10), (0, 11), (5, 25), (12, 15), (19, 22), (20, 25), (21, 30)] {
         let status = i32::from(from < 20 && to > 10);
         run(&directory, status, &format!("topicfs cat -o on_damage=error d t/1/by-offset/{from}..{to}.txt"));
+        run(&directory, status, &format!("topicfs cat d t/1/by-offset/{from}..{to}.txt"));
         run(&directory, 2 * status, &format!("topicfs grep --from {from} --to {to} '' d t/1"));
         run(
             &directory,
@@ -168,12 +168,12 @@ fn a_hole_concerns_exactly_the_selections_that_may_have_had_its_records() {
     }
     let scripts = [
         (2, "grep --from @1700000012 --to @1700000015 '' d t/1"),
-        (0, "cat d t/1/by-time/1700000012..1700000015.txt"),
-        (0, "cat d t/1/by-key/k05"),
+        (1, "cat d t/1/by-time/1700000012..1700000015.txt"),
+        (1, "cat d t/1/by-key/k05"),
         (1, "cat d t/1/by-key/k15"),
         (1, "cat d t/1/by-offset/15"),
-        (0, "tail -n 11 d t/1/log"),
-        (0, "ls d t/1/by-offset/5..25"),
+        (1, "tail -n 11 d t/1/log"),
+        (1, "ls d t/1/by-offset/5..25"),
         (1, "copy --resume --to 30 d t/1 copy-5-25"),
     ];
     for (status, script) in scripts {
@@ -224,12 +224,17 @@ fn a_period_that_ends_at_damage_is_longer_than_its_readable_bytes() {
 }
 
 #[test]
-fn a_fault_long_before_a_start_time_only_gets_a_warning() {
+fn a_loss_long_before_a_start_time_is_a_fault_since_timestamps_may_be_out_of_order() {
     for change in
         [format!("rm {FIRST}.log"), format!("rm {MIDDLE}.*"), format!("truncate -s -9 {MIDDLE}.log")]
     {
-        let (hits, said) = run(data(&change), 0, "topicfs grep --from @1700000025 '' d t/1");
+        let directory = data(&change);
+        let (hits, said) = run(&directory, 2, "topicfs grep --from @1700000025 '' d t/1");
         assert!(hits.lines().count() == 5 && said.contains("before the start time"), "{change}: {said}");
+        for arguments in ["d t/1@salvaged", "-o on_damage=skip d t/1"] {
+            let values = run(&directory, 0, &format!("topicfs cat --from @1700000025 {arguments}")).0;
+            assert_eq!(values.lines().count(), 5, "{change}, {arguments}");
+        }
     }
 }
 
@@ -253,11 +258,10 @@ fn a_mount_names_a_lost_end_to_tar_which_stops_at_the_size() {
         "rm d/t-1/*.log d/t-1/*index".to_owned(),
     ] {
         let directory = data(&change);
-        for (on_damage, status) in ON_DAMAGE.into_iter().zip([0, 2]).filter(|_| has("tar")) {
-            let Some(mounted) = Mounted::with(directory.path().join("d"), &format!("on_damage={on_damage}"))
-            else {
-                return;
-            };
+        for (on_damage, status) in ON_DAMAGE.into_iter().zip([0, 2, 2]).filter(|_| has("tar")) {
+            let options =
+                if on_damage == DEFAULT { "ro".to_owned() } else { format!("on_damage={on_damage}") };
+            let Some(mounted) = Mounted::with(directory.path().join("d"), &options) else { return };
             run(&directory, status, &format!("tar -cf out -C {:?} log", mounted.path("t/1")));
             assert!(mounted.log().contains("had records below offset 30"), "{change}: {}", mounted.log());
         }
@@ -269,18 +273,18 @@ fn a_mount_names_a_lost_end_to_tar_which_stops_at_the_size() {
 fn a_search_from_a_time_in_a_bucket_names_earlier_and_later_losses() {
     let Some(store) = Store::start() else { return };
     let losses = [
-        (format!("rm {MIDDLE}.log"), "before the start time"),
-        (format!(": > {MIDDLE}.log"), "before the start time"),
-        (LATE_EPOCH.to_owned(), "records below offset 35"),
+        (format!("rm {MIDDLE}.log"), "before the start time", 2),
+        (format!(": > {MIDDLE}.log"), "before the start time", 2),
+        (LATE_EPOCH.to_owned(), "records below offset 35", 0),
     ];
-    for (number, (change, message)) in losses.into_iter().enumerate() {
+    for (number, (change, message, status)) in losses.into_iter().enumerate() {
         let directory = data(&change);
         store.upload(&directory.path().join("d"), &format!("d{number}"));
         let bucket =
             Source { spec: format!("s3://logs/d{number}"), directory: directory.path(), store: Some(&store) };
         let answer = bucket.run("topicfs grep -o $O --from @1700000025 '' $S t/1", "skip");
         let is_named = answer.messages.iter().any(|line| line.contains(message));
-        assert!(is_named && answer.status == 0 && answer.lines.len() == 5, "{change}: {answer:#?}");
+        assert!(is_named && answer.status == status && answer.lines.len() == 5, "{change}: {answer:#?}");
     }
 }
 
@@ -291,7 +295,7 @@ fn the_cache_never_hides_damage_from_a_look_up() {
         topicfs append --create -o segment.bytes=4500000 d t/0.jsonl < lines
         echo X | dd of=d/t-0/00000000000000000000.log bs=1 seek=99 conv=notrunc"#,
     );
-    for (status, name) in [(1, "by-key/k1"), (0, "by-time/2020-01.txt")].repeat(2) {
+    for (status, name) in [(1, "by-key/k1"), (1, "by-time/2020-01.txt")].repeat(2) {
         let (_, said) = run(&directory, status, &format!("topicfs cat -o cache_dir=$PWD/cache d t/0/{name}"));
         assert!(said.contains("corrupt data in the source"), "{name}: {said}");
     }

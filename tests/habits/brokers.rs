@@ -35,13 +35,12 @@ fn check_deleted_times(kafka: &mut Kafka, boot: &str, home: &TempDir) {
         kafka.run(&["delete-records", boot, &topic, &start.to_string()]);
         for time in FIRST_SECOND..FIRST_SECOND + 15 {
             let lines = |offset| format!("{offset}\n");
-            let from = String::from_iter((start..8).skip_while(|offset| seconds[*offset] < time).map(lines));
             let period = String::from_iter((start..8).filter(|offset| seconds[*offset] >= time).map(lines));
-            assert_eq!(
-                quiet(home, &format!("topicfs cat --from @{time} kafka://{boot} {topic}")),
-                from,
-                "seed {seed}, {time}"
-            );
+            let (output, said) = run(home, 0, &format!("topicfs cat --from @{time} kafka://{boot} {topic}"));
+            assert_eq!(output, period, "seed {seed}, {time}");
+            let begins_with_log = period.starts_with(&lines(start));
+            let notice = format!("the log begins at offset {start}");
+            assert!(if begins_with_log { said.contains(&notice) } else { said.is_empty() }, "{time}: {said}");
             assert_eq!(
                 run(home, 0, &format!("topicfs cat kafka://{boot} {topic}/by-time/{time}...txt")).0,
                 period,

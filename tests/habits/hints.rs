@@ -1,9 +1,11 @@
 //! The first mistakes of a new user get a message that names the way.
 
 use crate::common::mounted::{Mounted, can_mount, has, is_root};
+use crate::common::process::Run;
 use crate::common::sample;
 use crate::common::script::bash;
 use crate::common::simulated::SimulatedCluster;
+use crate::common::store::Store;
 use crate::questions::{quiet, run, says};
 
 #[test]
@@ -81,9 +83,20 @@ fn a_refusal_of_the_kernel_names_apparmor() {
 }
 
 #[test]
-fn topics_marks_the_count_of_a_topic_that_was_compacted() {
-    let counts = quiet(&sample::data(), "topicfs topics data | awk '/^(customers|orders) / { print $3 }'");
-    assert_eq!(counts, "<=1338\n4259\n");
+fn topics_marks_the_count_of_a_topic_with_compaction_or_markers() {
+    let counts =
+        quiet(&sample::data(), "topicfs topics data | awk '/^(customers|orders|payments) / { print $3 }'");
+    assert_eq!(counts, "<=1338\n4259\n<=2727\n");
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn topics_marks_the_count_of_a_topic_with_markers_in_a_bucket() {
+    let Some(store) = Store::start() else { return };
+    let home = sample::data();
+    store.upload(&home.path().join("data"), "data");
+    let script = "topicfs topics s3://logs/data | awk '/^(orders|payments) / { print $3 }'";
+    assert_eq!(store.sh(home.path(), script).succeed(), "4259\n<=2727\n");
 }
 
 #[test]
@@ -95,7 +108,8 @@ fn a_period_warns_once_for_all_partitions() {
         cluster.spec()
     );
     run(&home, 0, &format!("for n in 0 1 2 3; do {append}; done"));
-    let (printed, said) = run(&home, 0, &format!("topicfs cat {} t/by-time/2023.txt", cluster.spec()));
+    let (printed, said) =
+        run(&home, 0, &format!("topicfs cat -o by_time=near {} t/by-time/2023.txt", cluster.spec()));
     assert_eq!(printed, "old\n".repeat(4));
     assert!(said.lines().count() == 1 && said.contains("t: the later offsets were not searched"), "{said}");
 }

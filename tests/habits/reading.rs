@@ -6,6 +6,7 @@ use crate::common::reader::Reader;
 use crate::common::sample;
 use crate::common::script::{made_by, sh};
 use crate::common::size::scaled;
+use crate::questions::quiet_if_ended;
 use crate::questions::{quiet, run, says};
 
 #[test]
@@ -33,8 +34,8 @@ fn a_pattern_means_the_same_partitions_in_each_command() {
         }
     }
     assert_eq!(
-        quiet(&home, "topicfs cat --count data *"),
-        quiet(&home, "topicfs cat --count data [a-z]* _schemas")
+        quiet_if_ended(&home, "topicfs cat --count data *"),
+        quiet_if_ended(&home, "topicfs cat --count data [a-z]* _schemas")
     );
     assert!(run(&home, 0, "topicfs groups data warehouse --to earliest --topic ord*/2").0.contains("orders"));
     says(&home, 2, "topicfs copy data ord* other", "topicfs restore");
@@ -122,18 +123,13 @@ fn a_table_has_one_header_and_tail_takes_whole_records() {
         assert_eq!(quiet(&home, &format!("topicfs tail -1 --format {format} data t")), "c\nd\ne\n");
     }
     quiet(&home, &format!("topicfs tail -1 --format log data t/0 | cmp - data/t-0/{:020}.log", 0));
-    for (path, format) in [("t", "txt"), ("t/0/by-offset/1..3.txt", "txt"), ("t/0/log.csv", "csv")] {
-        says(
-            &home,
-            0,
-            &format!("topicfs tail -2 data {path}"),
-            &format!("with --format {format} it counts records"),
-        );
+    for words in
+        ["-2 data t", "-2 data t/0/by-offset/1..3.txt", "-n +2 data t/0", "-2 --decoded -o schemas=. data t"]
+    {
+        assert_eq!(quiet(&home, &format!("topicfs tail {words}")), "b\nc\nd\ne\n", "{words}");
     }
-    says(&home, 0, "topicfs tail -n +4 data t/0", "with --format txt");
-    says(&home, 0, "mkdir schemas; topicfs tail -2 --decoded -o schemas=schemas data t", "with --format txt");
-    quiet(&home, "topicfs tail -n +3 data t/0");
-    says(&home, 0, "topicfs tail -1 data t/0/by-offset/0..3.log", "with --format log");
+    quiet(&home, "topicfs tail -2 data t/0/log.csv | cmp - <(topicfs cat data t/0/by-offset/1..3.csv)");
+    quiet(&home, &format!("topicfs tail -1 data t/0/by-offset/0..3.log | cmp - data/t-0/{:020}.log", 0));
     assert_eq!(quiet(&home, "topicfs tail -1 data t/0/by-offset/0..2.txt"), "b\n");
 }
 
@@ -147,7 +143,7 @@ fn json_is_a_flag_of_each_report_and_warnings_have_one_form() {
     }
     let damaged =
         format!("printf xx | dd of=data/orders-0/{:020}.log bs=1 seek=99 conv=notrunc status=none", 0);
-    let (_, said) = run(&home, 0, &format!("{damaged}; topicfs cat data orders"));
+    let (_, said) = run(&home, 1, &format!("{damaged}; topicfs cat data orders"));
     assert!(!said.is_empty() && said.lines().all(|line| line.starts_with("topicfs: ")), "{said}");
 }
 

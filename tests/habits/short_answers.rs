@@ -134,17 +134,18 @@ fn a_comparison_with_a_time_of_another_form_gets_a_hint() {
 }
 
 #[test]
-fn a_start_that_is_deleted_gets_a_warning() {
+fn a_start_that_is_deleted_is_a_fault() {
     let home = sample::data();
     for command in ["cat", "head", "tail", "grep -c .", "splits", "cat --format arrow"] {
-        says(&home, 0, &format!("topicfs {command} --from 3389 data app-logs/0"), "is deleted");
+        let status = if command.starts_with("grep") { 2 } else { 1 };
+        says(&home, status, &format!("topicfs {command} --from 3389 data app-logs/0"), "is deleted");
         quiet(
             &home,
             &format!("for from in 3390 earliest; do topicfs {command} --from $from data app-logs/0; done"),
         );
     }
-    says(&home, 0, "topicfs cat data app-logs/0/by-offset/3389..3400.txt", "is deleted");
-    says(&home, 0, "topicfs copy --create --from 3389 data app-logs/0 other", "is deleted");
+    says(&home, 1, "topicfs cat data app-logs/0/by-offset/3389..3400.txt", "is deleted");
+    says(&home, 1, "topicfs copy --create --from 3389 data app-logs/0 other", "is deleted");
 }
 
 #[test]
@@ -175,6 +176,6 @@ fn each_answer_about_a_group_names_damage_that_may_hide_a_commit() {
         "orders/0/offsets/group-warehouse",
         "--from group-warehouse orders",
     ] {
-        says(&home, 0, &format!("topicfs cat data {words}"), "may hide newer commits");
+        says(&home, 1, &format!("topicfs cat data {words}"), "may hide newer commits");
     }
 }

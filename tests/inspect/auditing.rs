@@ -14,7 +14,14 @@ fn a_search_names_the_segment_files_that_it_leaves_out() {
             let script = format!("cp {segment} {name}; topicfs {search} data payments; rm {name}");
             let (_, _, said) = bash(directory.path(), &script);
             assert!(said.contains(&format!("{name}: not searched")), "{search}: {said}");
-            assert_eq!(bash(directory.path(), &format!("topicfs {search} data payments")).2, "");
+            assert_eq!(
+                bash(
+                    directory.path(),
+                    &format!("topicfs {search} -o isolation=read_uncommitted data payments")
+                )
+                .2,
+                ""
+            );
         }
     }
 }
@@ -32,9 +39,10 @@ fn a_record_says_that_its_transaction_is_aborted_or_open() {
     let aborted = Vec::from_iter(aborted.lines().map(numbers));
     assert_eq!(aborted.len(), 34);
 
-    let pretty = output("topicfs cat --pretty data payments | grep ^payments");
-    let records =
-        output("topicfs cat data $(topicfs cat --format 'payments/0/by-offset/%o.json\\n' data payments)");
+    let pretty = output("topicfs cat --pretty data payments@uncommitted | grep ^payments");
+    let records = output(
+        "topicfs cat data $(topicfs cat --format 'payments/0/by-offset/%o.json\\n' data payments@uncommitted)",
+    );
     let records = serde_json::Deserializer::from_str(&records).into_iter::<Value>().map(Result::unwrap);
     let records = Vec::from_iter(records);
     assert_eq!(records.len(), pretty.lines().count());

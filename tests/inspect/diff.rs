@@ -27,7 +27,14 @@ fn diff(a: &Path, b: &Path, more: &[&str]) -> (Vec<Value>, Option<i32>) {
 }
 
 fn lines(data: &Path) -> BTreeSet<String> {
-    topicfs().arg("cat").arg(data).arg("t/0/log.jsonl").succeed().lines().map(str::to_owned).collect()
+    topicfs()
+        .arg("cat")
+        .arg(data)
+        .arg("t/0@uncommitted@salvaged/log.jsonl")
+        .succeed()
+        .lines()
+        .map(str::to_owned)
+        .collect()
 }
 
 #[test]

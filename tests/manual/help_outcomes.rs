@@ -78,7 +78,7 @@ pub const OUTCOMES: &[Outcome] = &[
     example("backup $k s3:", "same $cluster orders s3://backups/kafka orders"),
 
     // Mount
-    example("mount -o isolation", "test -d /mnt/k/orders -a -d /mnt/k/customers").after("two_disks"),
+    example("mount -o up_to", "test -d /mnt/k/orders -a -d /mnt/k/customers").after("two_disks"),
     example("mount --config", "test $(wc -l < /mnt/k/orders/0/tail) = 5")
         .after("echo 'tail_records: 5' > topicfs.yaml; echo log.dirs=$PWD/data > /etc/kafka/server.properties"),
     example("mount -f", "test -s /mnt/k/orders/0/log").after("cp -r data/orders-0 .").ends(End::Never),
@@ -110,7 +110,7 @@ pub const OUTCOMES: &[Outcome] = &[
     example("brokers.tsv", "printed 127.0.0.1"),
     example("tail-10.jsonl", "lines 10"),
     example("by-time/2026-11-27T10:00", "printed 2026-11-27T11 && ! printed 2026-11-27T13"),
-    example("cat --committed", r#"printed '"topic":"payments"'"#),
+    example("payments/0@uncommitted", r#"printed '"topic":"payments"'"#),
     example("--format arrow", "grep -q weightGrams shipments.arrows"),
     example("next.jsonl", "lines 3 && printed order-5077"),
     example("head --pretty", "test $(grep -c '^orders/.  offset' stdout) = 10"),

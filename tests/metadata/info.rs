@@ -59,9 +59,10 @@ fn counts_and_timestamps_equal_those_of_the_consumers_records() {
                 continue;
             }
             let path = format!("{}/{}", partition.topic, partition.number);
-            for (path, records) in
-                [(path.clone(), partition.records()), (format!("{path}@committed"), partition.committed())]
-            {
+            for (path, records) in [
+                (format!("{path}@uncommitted"), partition.records()),
+                (path.clone(), partition.committed_at_rest()),
+            ] {
                 let what = format!("{} {} {path}", case.version, case.name);
                 let info = info(&fs, &path);
                 assert_fields(&info, &of_records(&records), &what);
@@ -381,12 +382,12 @@ fn counts_respect_a_log_start_and_a_high_watermark_within_a_segment() {
 fn index_completes_the_counts_of_many_small_segments() {
     let scripts = Scripts::new();
     scripts.succeed("mkdir d; for n in 1 900 900 1 900; do seq -f %0800g $n | topicfs append --create -o segment.bytes=500000 d t/0; done");
-    let info = |name| scripts.succeed(&format!("topicfs cat -o cache_dir=$PWD/cache d t/{name}/info"));
-    for name in ["0", "0@committed"] {
+    let info = |name| scripts.succeed(&format!("topicfs cat -o cache_dir=$PWD/cache-{name} d t/{name}/info"));
+    for name in ["0", "0@uncommitted"] {
         let before = info(name);
         assert!(before.contains("producers               unknown"), "{before}");
         let (command, _) = before.split_once("cover that; ").unwrap().1.split_once(" measures").unwrap();
-        scripts.succeed(&format!("{command} -o cache_dir=$PWD/cache d"));
+        scripts.succeed(&format!("{command} -o cache_dir=$PWD/cache-{name} d"));
         assert!(info(name).contains("2702, the log's end\nrecords                 2702\n"), "{}", info(name));
     }
     scripts.succeed("gzip d/t-0/00000000000000000000.log");

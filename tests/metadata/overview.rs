@@ -88,7 +88,7 @@ fn a_topics_info_lists_its_partitions_and_counts() {
         shown::read(&fs, &format!("txn-b/{}/log", partition.number));
     }
     let info = read();
-    let counts: Vec<u64> = own.iter().map(|partition| partition.records().len() as u64).collect();
+    let counts: Vec<u64> = own.iter().map(|partition| partition.committed_at_rest().len() as u64).collect();
     for (row, count) in info["partitions"].as_array().unwrap().iter().zip(&counts) {
         assert_eq!(row["records"], *count);
     }

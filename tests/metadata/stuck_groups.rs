@@ -244,8 +244,9 @@ fn the_files_and_names_of_a_group_lead_to_its_next_records() {
         );
     };
     same("groups/stuck/next.jsonl", "orders/0/by-offset/0.jsonl");
-    same("groups/at-aborted/next.jsonl", "paid/0/by-offset/3.jsonl");
-    same("trimmed/0/by-offset/group-overtaken...txt", "trimmed/0/log");
+    same("groups/at-aborted/next.jsonl", "paid/0@uncommitted/by-offset/3.jsonl");
+    data.run(1, "topicfs cat d trimmed/0/by-offset/group-overtaken...txt");
+    same("trimmed/0@salvaged/by-offset/group-overtaken...txt", "trimmed/0/log");
     for name in
         ["N", "N.json", "N+2.txt", "N~3..+5.jsonl", "..N.tsv", "N~1..N+1.txt", "N../00000000000000000005"]
     {

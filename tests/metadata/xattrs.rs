@@ -97,7 +97,10 @@ fn attributes_equal_the_output_of_kafkas_tools() {
                 let batch = batches.iter().find(|batch| batch.number("lastOffset") >= record.offset);
                 let batch = batch.unwrap_or_else(|| panic!("{} {}", partition.topic, record.offset));
                 let (codec, producer) = (batch.word("compresscodec"), batch.number("producerId"));
-                let path = format!("{}/{}/by-offset/{}", partition.topic, partition.number, record.offset);
+                let path = format!(
+                    "{}/{}@uncommitted/by-offset/{}",
+                    partition.topic, partition.number, record.offset
+                );
                 let expected = expected(record, codec, producer);
                 assert_eq!(attributes(&fs, &path), expected, "{path}");
                 assert_eq!(attributes(&fs, &format!("{path}.jsonl")), expected, "{path}.jsonl");

@@ -97,10 +97,28 @@ fn programs_that_ignore_the_estimate_are_left_alone() {
 }
 
 #[test]
+fn sendfile_fails_at_a_low_estimate_unless_the_program_has_the_exact_size() {
+    let cluster = fooling_samples();
+    for (size, fails) in [("estimate", true), ("os.fstat(file).st_size", false)] {
+        let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
+        let copy = tempfile::NamedTempFile::new().unwrap();
+        let program = format!(
+            "import os; estimate = os.path.getsize('log'); file = os.open('log', 0); os.sendfile(1, file, 0, {size})"
+        );
+        let (code, _, said) =
+            bash(&mounted.path("t/0"), &format!("python3 -c \"{program}\" > {:?}", copy.path()));
+        let copied = fs::metadata(&copy).unwrap().len();
+        assert_eq!((code, said.contains("Input/output error")), (i32::from(fails), fails), "{size}: {said}");
+        assert!(fails || copied == LOG_BYTES as u64, "{size}: {copied}");
+    }
+}
+
+#[test]
 fn a_program_fails_if_its_command_line_has_a_low_estimate() {
     let cluster = fooling_samples();
     for (script, fails) in [
-        ("head -c $(stat -c %s log) log", true),
+        ("head -c $(find log -printf %s) log", true),
+        ("head -c $(stat -c %s log) log", false),
         (r#"head -c $(python3 -c 'import os; print(os.path.getsize("log"))') log"#, true),
         ("stat log; head -c 100 log", false),
         ("head -c $(wc -c < log) log", false),

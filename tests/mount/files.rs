@@ -124,7 +124,7 @@ fn all_fixtures_read_correctly_through_a_mount() {
             );
             records_are_their_values(mounted, fs, partition);
             let committed = mounted.path(&format!("{path}@committed/log.jsonl"));
-            assert_same(&committed, &partition.committed(), &mounted::read(&committed));
+            assert_same(&committed, &partition.committed_at_rest(), &mounted::read(&committed));
         },
     );
     if let Some(checked) = checked {
@@ -137,7 +137,7 @@ fn read_committed_works_through_a_mount() {
     let differ = |partition: &Partition| partition.committed_differ().is_some();
     let checked = for_each_partition(Isolation::ReadCommitted, differ, |mounted, fs, partition| {
         let path = path_of(partition);
-        let committed = partition.committed();
+        let committed = partition.committed_at_rest();
         let jsonl = assert_as_without_a_mount(mounted, fs, &format!("{path}/log.jsonl"));
         assert_same(&partition.dir, &committed, &jsonl);
         let log = assert_as_without_a_mount(mounted, fs, &format!("{path}/log"));

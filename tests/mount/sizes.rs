@@ -114,7 +114,9 @@ fn copies_are_whole_if_the_estimate_is_too_small() {
     assert_eq!(code, 0, "{said}");
     let expected = lines(0..40, 50_000);
     let Some(mounted) = Mounted::new(directory.spec()) else { return };
-    assert!((1..expected.len()).contains(&output(&mounted, "stat -c %s t/0/log").trim().parse().unwrap()));
+    assert!(
+        (1..expected.len()).contains(&output(&mounted, "find t/0/log -printf %s").trim().parse().unwrap())
+    );
     assert_copies_are_whole(directory.spec(), &[("t/0/log", expected)]);
 }
 
@@ -139,7 +141,7 @@ fn listings_show_sizes_and_measure_nothing_even_while_a_file_is_open() {
     let cluster = FakeCluster::start(&log(2000, 3999, Compression::None));
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     assert_eq!(output(&mounted, "find t/[0a]* t/all t/info topics.tsv -type f -empty"), "");
-    assert!(output(&mounted, "stat -c %s t/0/log").trim().parse::<u64>().unwrap() >= 8_000_000);
+    assert!(output(&mounted, "find t/0/log -printf %s").trim().parse::<u64>().unwrap() >= 8_000_000);
     let listed = run(&["ls", "-l", &cluster.spec(), "t/0/log"]).1;
     assert_eq!(listed.split_whitespace().nth(1), output(&mounted, "ls -l t/0/log").split_whitespace().nth(4));
     let overview = output(&mounted, "cat topics.tsv");
@@ -152,8 +154,18 @@ fn listings_show_sizes_and_measure_nothing_even_while_a_file_is_open() {
         output(&mounted, "head -n 1 t/0/log; grep -m 1 1 t/0/log; head -n 1 < t/0/log"),
         lines(0..2, 3999) + &lines(0..1, 3999)
     );
-    assert!(output(&mounted, "stat -c %s t/0/log") != "8000000\n", "nobody has read the whole log");
+    assert!(output(&mounted, "find t/0/log -printf %s") != "8000000", "nobody has read the whole log");
+    assert!(!output(&mounted, "stat t/0/log").contains("8000000"));
     assert_eq!(open.metadata().unwrap().len(), 8_000_000);
+}
+
+#[test]
+fn stat_prints_the_exact_size_if_its_format_has_the_size() {
+    let cluster = FakeCluster::start(&log(2000, 3999, Compression::None));
+    for format in ["-c %s", "--format=%s", "--printf '%7s\\n'"] {
+        let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+        assert_eq!(output(&mounted, &format!("stat {format} t/0/log")), "8000000\n");
+    }
 }
 
 #[test]

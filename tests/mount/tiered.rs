@@ -48,7 +48,7 @@ fn a_remote_store_shows_the_consumers_records() {
                 let path = if committed {
                     format!("{topic}/0@committed/log.jsonl")
                 } else {
-                    format!("{topic}/0/log.jsonl")
+                    format!("{topic}/0@uncommitted/log.jsonl")
                 };
                 let shown = shown::records(&shown::read(&fs, &path));
                 let expected = expected(topic, committed);
@@ -61,9 +61,8 @@ fn a_remote_store_shows_the_consumers_records() {
                 };
                 let (shown, mut expected) = (of_both(shown), of_both(expected));
                 if committed && topic == "tier" {
-                    // The marker of the last transaction was not uploaded, so from offset 70 on nothing is
-                    // committed.
-                    expected.retain(|record| record.offset < 70);
+                    // The marker of the last transaction was not uploaded.
+                    expected.retain(|record| !(70..74).contains(&record.offset));
                 }
                 assert!(shown.len() > 7 && shown == expected, "{}: {path}", store.display());
             }
@@ -197,7 +196,8 @@ fn a_data_directory_and_its_remote_store_can_be_opened_together() {
     let fs = shown::open_default(&both);
     assert_eq!(shown::labels(&fs, "tier"), ["0", "0-cvoAGWZO"]);
     let offsets = |path: &str| -> Vec<i64> { shown::read_offsets(&fs, path) };
-    let (remote, here) = (offsets("tier/0-cvoAGWZO/log.jsonl"), offsets("tier/0/log.jsonl"));
+    let (remote, here) =
+        (offsets("tier/0-cvoAGWZO@uncommitted/log.jsonl"), offsets("tier/0@uncommitted/log.jsonl"));
     let all: Vec<i64> = expected("tier", false).iter().map(|record| record.offset).collect();
     assert_eq!([remote, here].concat(), all);
 }

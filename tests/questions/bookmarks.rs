@@ -111,9 +111,11 @@ fn a_gap_fails_one_run_which_prints_all_that_is_left() {
         assert_eq!(quiet(&directory, "topicfs cat --bookmark a d t; topicfs cat --bookmark tail d t"), "");
     }
     let directory =
-        made_by(&format!("mkdir d; seq 2 | topicfs append --create --partitions 2 d t; {CAT}; mv d/t-1 ."));
+        made_by(&format!("mkdir d; seq 2 | topicfs append --create --partitions 2 d t/1; {CAT}; mv d/t-1 ."));
     says(&directory, 1, CAT, "no longer has t/1");
-    assert_eq!(run(&directory, 0, &format!("{CAT}; mv t-1 d; {CAT}")).0, "");
+    let (_, said) = run(&directory, 1, CAT);
+    assert!(said.contains("the topic also has t/1") && !said.contains("no longer has"), "{said}");
+    assert_eq!(run(&directory, 0, &format!("{CAT}/*; mv t-1 d; {CAT}")).0, "");
 }
 
 #[test]
@@ -189,7 +191,7 @@ fn a_bookmark_waits_at_an_open_transaction_and_for_a_schema() {
     let data = sample::data();
     quiet(
         &data,
-        "topicfs cat --committed --bookmark mark data payments | cmp - <(topicfs cat data payments@committed); grep 'next.: 2699' mark",
+        "topicfs cat --bookmark mark data payments 2> said | cmp - <(topicfs cat --to 2699 data payments); grep 'from 2699 on are held back' said && grep 'next.: 2699' mark",
     );
     let cat = "topicfs cat --bookmark other --decoded --where '.value.weightGrams? > 2000' data shipments";
     assert_eq!(says(&data, 1, &format!("mv data/_schemas-0 .; {cat}"), "--ignore-missing-schemas"), "");
@@ -205,7 +207,7 @@ fn a_bookmark_belongs_to_its_source_and_selection() {
         ("cat d t/0", "another selection"),
         ("cat --key k d t", "another selection"),
         ("grep x d t", "another selection"),
-        ("cat --committed d t", "isolation=read_uncommitted"),
+        ("cat -o isolation=read_uncommitted d t", "isolation=read_committed"),
         ("cat --from 1 d t", "needs a new file"),
         ("cat d t t/log", "only once"),
         ("cat d t/head-1", "needs a topic, a partition or their log"),

@@ -4,7 +4,7 @@ use std::fs;
 
 use kafka_protocol::records::Compression;
 
-use super::{quiet, run, says};
+use super::{quiet, quiet_if_ended, run, says};
 use crate::common::batches::{Plan, plain_batch};
 use crate::common::model::{Directory, Numbers};
 use crate::common::mounted::{Mounted, has};
@@ -24,9 +24,12 @@ fn flags_give_the_records_of_the_names_in_a_mount() {
         ("--key order-4711 data orders", "orders/by-key/order-4711.txt"),
         ("--committed --to 2000 data payments", "payments/0@committed/by-offset/..2000.txt"),
     ] {
-        let expected = quiet(&data, &format!("topicfs cat data {path}"));
+        let expected = quiet_if_ended(&data, &format!("topicfs cat data {path}"));
         for command in ["cat", "tail -n 9999", "grep -v --format txt 'a^'"] {
-            assert!(quiet(&data, &format!("topicfs {command} {flags}")) == expected, "{command} {flags}");
+            assert!(
+                quiet_if_ended(&data, &format!("topicfs {command} {flags}")) == expected,
+                "{command} {flags}"
+            );
         }
         let copy = format!("rm -rf copy state; topicfs copy --create {flags} copy t >&2; topicfs cat copy t");
         assert!(run(&data, 0, &copy).0 == expected && !expected.is_empty(), "{flags}");
@@ -43,7 +46,7 @@ fn flags_give_the_records_of_the_names_in_a_mount() {
         ("grep --decoded --format txt '' data shipments", "data shipments/0@decoded/log"),
         ("grep --pretty -k order-4711 '' data orders", "--pretty data orders/by-key/order-4711.jsonl"),
     ] {
-        quiet(
+        quiet_if_ended(
             &data,
             &format!("topicfs {command} > one; topicfs cat {same} > other; test -s one; cmp one other"),
         );
@@ -79,11 +82,11 @@ fn a_filter_works_on_each_file_of_records() {
 fn a_time_without_its_sign_gets_one_warning() {
     let data = sample::data();
     for (command, code, time) in [
-        ("cat data orders --from", 0, "1795391861000"),
+        ("cat data orders --from", 1, "1795391861000"),
         ("tail data orders --to", 0, "1795391861"),
-        ("grep order data orders --from", 1, "1795391861"),
+        ("grep order data orders --from", 2, "1795391861"),
         ("splits data orders --to", 0, "1795391861000"),
-        ("copy --create data orders copy --from", 0, "1795391861000"),
+        ("copy --create data orders copy --from", 1, "1795391861000"),
     ] {
         let said = run(&data, code, &format!("topicfs {command} {time}")).1;
         assert_eq!(said.matches(&format!("write @{time}")).count(), 1, "{command}: {said}");

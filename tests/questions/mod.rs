@@ -20,11 +20,22 @@ pub fn run(directory: &impl AsRef<Path>, code: i32, script: &str) -> (String, St
     (output, said)
 }
 
+/// A part of the notice about an open transaction in a log that has stopped.
+pub const HAS_NOT_ENDED: &str = "has not ended, so its records are left out";
+
 /// Returns the output of a script that must succeed without a message.
 #[track_caller]
 pub fn quiet(directory: &impl AsRef<Path>, script: &str) -> String {
     let (output, said) = run(directory, 0, script);
     assert_eq!(said, "", "{script:.1000}");
+    output
+}
+
+/// Like [`quiet`], but the script may name a transaction that has not ended, as that of `payments` in the sample data.
+#[track_caller]
+pub fn quiet_if_ended(directory: &impl AsRef<Path>, script: &str) -> String {
+    let (output, said) = run(directory, 0, script);
+    assert!(said.lines().all(|line| line.contains(HAS_NOT_ENDED)), "{script:.1000}: {said}");
     output
 }
 

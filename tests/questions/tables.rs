@@ -9,7 +9,7 @@ use crate::common::keyed::{FIRST_TIME, KeyedLog, Traits};
 use crate::common::model::Numbers;
 use crate::common::mounted::{Mounted, names};
 use crate::common::sample;
-use crate::common::script::made_by;
+use crate::common::script::{bash, made_by};
 use crate::common::shown::{ShownRecord, offsets};
 use crate::common::size::scaled;
 
@@ -36,12 +36,15 @@ fn tables_of_random_logs_have_the_records_that_a_consumer_keeps() {
             log
         });
         let middle = FIRST_TIME.midpoint(logs[0].time);
-        for (suffix, time) in
-            [("", i64::MAX), ("@committed", i64::MAX), ("", middle), ("@committed@decoded", middle)]
-        {
+        for (suffix, time) in [
+            ("@uncommitted", i64::MAX),
+            ("", i64::MAX),
+            ("@uncommitted", middle),
+            ("@committed@decoded", middle),
+        ] {
             let mut keyless = 0;
             let expected = logs.each_ref().map(|log| {
-                let aborted = if suffix.is_empty() { BTreeMap::new() } else { log.aborted() };
+                let aborted = if suffix == "@uncommitted" { BTreeMap::new() } else { log.aborted() };
                 let records = log.entries.iter().flat_map(|entry| &entry.records);
                 let visible =
                     records.filter(|record| record.timestamp < time && !aborted.contains_key(&record.offset));
@@ -52,8 +55,9 @@ fn tables_of_random_logs_have_the_records_that_a_consumer_keeps() {
             } else {
                 "table.jsonl".to_owned()
             };
-            let (output, said) =
-                run(&directory, 0, &format!("topicfs cat d t{suffix}/{file} t/1{suffix}/{file}"));
+            let (status, output, said) =
+                bash(directory.path(), &format!("topicfs cat d t{suffix}/{file} t/1{suffix}/{file}"));
+            assert_eq!(status, i32::from(said.contains("compaction has removed")), "seed {seed}: {said}");
             assert_eq!(
                 offsets(output),
                 [&expected.concat()[..], &expected[1]].concat(),
@@ -91,7 +95,9 @@ fn the_table_at_a_time_is_that_before_compaction_or_says_why_not() {
         fs::write(directory.path().join("d/t-0/00000000000000000000.log"), plain_batch(left.cloned()))
             .unwrap();
         let time = FIRST_TIME + numbers.below(25) as i64;
-        let (output, said) = run(&directory, 0, &format!("topicfs cat d t/by-time/..{time}/table.jsonl"));
+        let (status, output, said) =
+            bash(directory.path(), &format!("topicfs cat d t/by-time/..{time}/table.jsonl"));
+        assert_eq!(status, i32::from(!said.is_empty()), "seed {seed}: {said}");
         if said.is_empty() {
             assert_eq!(
                 offsets(output),
@@ -122,7 +128,7 @@ fn a_table_names_all_that_makes_it_doubtful() {
     let data = sample::data();
     says(
         &data,
-        0,
+        1,
         "topicfs cat data app-logs/by-time/..2026-11-28/table",
         "has removed the offsets below 3390",
     );
@@ -154,7 +160,7 @@ fn a_table_names_all_that_makes_it_doubtful() {
         ("orders/table", "checksum"),
         ("orders/0/table", "checksum"),
     ] {
-        says(&data, 0, &format!("topicfs cat data {path}"), message);
+        says(&data, 1, &format!("topicfs cat data {path}"), message);
         assert_eq!(run(&data, 1, &format!("topicfs cat -o on_damage=error data {path}")).0, "");
     }
 }

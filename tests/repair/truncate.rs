@@ -47,11 +47,11 @@ fn removed_records_can_be_read_from_the_keep_directory() {
         let root = scratch();
         let (partition, to) = random(root.path(), seed);
         let (data, keep) = (partition.parent().unwrap(), root.path().join("keep"));
-        let before = printed(&["cat", text(data), "t/0/log.jsonl"]);
+        let before = printed(&["cat", text(data), "t/0@uncommitted/log.jsonl"]);
         let words = ["truncate", "--yes", text(data), "t/0", "--to", &to.to_string(), "--keep", text(&keep)];
         let said = printed(&words);
-        let after = printed(&["cat", text(data), "t/0/log.jsonl"]);
-        let kept = printed(&["cat", text(&keep), "t/0/log.jsonl"]);
+        let after = printed(&["cat", text(data), "t/0@uncommitted/log.jsonl"]);
+        let kept = printed(&["cat", text(&keep), "t/0@uncommitted/log.jsonl"]);
         assert!(before == after.clone() + &kept, "{seed}: {said}");
         assert!(said.contains(&format!("cut: {} records", kept.lines().count())), "{said}");
         let problems = String::from_utf8(run(&["verify", "-q", text(&keep)]).stdout).unwrap();

@@ -111,7 +111,7 @@ fn records_that_retention_deletes_meanwhile_are_named_and_the_rest_is_searched()
     let start = run(
         made.path(),
         0,
-        "set +f; rm $(ls d/t-1/*.log | head -n 3); topicfs cat d t/1/log.tsv | sed -n 1p | cut -f1",
+        "set +f; rm $(ls d/t-1/*.log | head -n 3); topicfs cat d t/1@salvaged/log.tsv | sed -n 1p | cut -f1",
     )
     .0;
     let start: usize = start.trim().parse().unwrap();

@@ -166,9 +166,12 @@ fn each_fixture_gives_the_records_that_kafka_gives_in_both_directions() {
         all.filter(|partition| matches!(partition.reading, Reading::AsOnDisk | Reading::AboveLogStart(_))),
     ) {
         let (flags, expected): (_, Vec<_>) = match count % 3 {
-            0 => ("", partition.records()),
-            1 => ("--newest-first", partition.records().into_iter().rev().collect()),
-            _ => ("-o isolation=read_committed", partition.committed()),
+            0 => ("-o isolation=read_uncommitted", partition.records()),
+            1 => (
+                "--newest-first -o isolation=read_uncommitted",
+                partition.records().into_iter().rev().collect(),
+            ),
+            _ => ("", partition.committed_at_rest()),
         };
         let script = format!(
             "topicfs grep {flags} --ignore-missing-schemas --format jsonl -v {NOTHING} '{}' {}/{}",

@@ -348,7 +348,7 @@ fn read_only_sources_can_be_read_and_stay_unchanged() {
                 state "$W/{source}" > "$W/logs/before-{user}"
                 topicfs cat "$W/{source}" codec-none/0/log.jsonl | wc -l
                 topicfs ls "$W/{source}" codec-none/0/segments | grep -c log
-                topicfs tail -n 2 "$W/{source}" codec-none/0/log | wc -l
+                topicfs tail -n 2 "$W/{source}" codec-none/0/log.jsonl | wc -l
                 topicfs manifest "$W/{source}" | grep -c codec-none-0
                 topicfs verify "$W/{source}" > /dev/null
                 {mounted}

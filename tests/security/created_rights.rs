@@ -2,6 +2,7 @@
 
 use crate::common::mounted::{Volume, can_mount, has, is_root};
 use crate::common::script::Scripts;
+use crate::common::simulated::SimulatedCluster;
 use crate::common::size::some_of;
 
 /// The ways to close all files of `d` to user 7001 of group 7002, and to open them to user 4242.
@@ -119,4 +120,14 @@ fn a_copy_on_a_file_system_without_acls_lets_in_fewer_users() {
         scripts.succeed("rm -rf plain/out; topicfs salvage -o plain/out d");
         assert_eq!(readable(&scripts, 7001, "plain"), "", "{closing}");
     }
+}
+
+#[test]
+fn a_copy_of_a_cluster_is_private() {
+    let Some(scripts) = prepared() else { return };
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.fill(0, 0..3, 10);
+    scripts.succeed(&format!("chmod 755 .; umask 022; topicfs copy --create {} t out", cluster.spec()));
+    assert_ne!(readable(&scripts, 0, "out/t-0"), "");
+    assert_eq!(readable(&scripts, 7001, "out"), "");
 }

@@ -3,6 +3,7 @@
 mod access;
 mod access_times;
 mod created_rights;
+mod logs;
 mod printable;
 pub mod provider;
 mod rights;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common::batches::{Plan, encode};
-use crate::common::mounted::Mounted;
-use crate::common::script::bash;
+use crate::common::mounted::{Mounted, has};
+use crate::common::script::{Scripts, bash};
 use crate::common::shown::ShownRecord;
 use crate::common::users::{open_directory, topicfs_as, users};
 use kafka_protocol::records::Compression;
@@ -123,7 +123,7 @@ fn logs_show_names_escaped() {
     bytes[middle] ^= 1;
     fs::write(&log, bytes).expect("a log can be written");
     let Some(mount) = Mounted::new(&data) else { return };
-    fs::read(mount.path("t/0/log")).expect("records");
+    fs::read(mount.path("t/0@salvaged/log")).expect("records");
     let logged = mount.log();
     assert_printable("log", logged.as_bytes());
     assert!(logged.contains("corrupt data in the source") && logged.contains("[31mred"), "{logged}");
@@ -206,4 +206,50 @@ fn the_files_of_groups_and_transactions_escape_names() {
     }
     let (_, line, _) = bash(directory.path(), "topicfs cat d groups.jsonl | head -n 1");
     assert_eq!(serde_json::from_str::<serde_json::Value>(&line).unwrap()["group"], NASTY);
+}
+
+#[test]
+fn no_record_commands_a_terminal_and_a_pipe_gets_its_bytes() {
+    const PARTS: [&[u8]; 10] = [
+        b"\x1b]52;c;eA==\x07",
+        b"\x1b[2K",
+        b"\x1b",
+        b"[",
+        b"\rover",
+        b"\x08",
+        b"\x9b",
+        b"\xc2\x9b",
+        b"\xe2\x80\xae",
+        b"\xc3\xa4",
+    ];
+    if !has("script") {
+        return;
+    }
+    let (scripts, numbers) = (Scripts::new(), &mut fastrand::Rng::with_seed(1));
+    let mut value =
+        || [b"v", &*Vec::from_iter((0..6).map(|_| PARTS[numbers.usize(..PARTS.len())])).concat()].concat();
+    let values = Vec::from_iter((0..40).map(|_| value()));
+    let record = |(offset, value): (i64, &Vec<u8>)| {
+        ShownRecord::new(offset, 0, value.clone()).with_key(format!("k{offset}"))
+    };
+    let batches = encode(&Plan::of((0..).zip(&values).map(record).collect(), Compression::None));
+    fs::create_dir_all(scripts.path("d/t-0")).unwrap();
+    fs::write(scripts.path("d/t-0/00000000000000000000.log"), &batches[0].bytes).unwrap();
+    for command in [
+        "cat d t",
+        "cat d t/0/by-offset/7",
+        "cat --format csv d t",
+        "cat --format log d t/0",
+        "cat --from 3 d t/table",
+        "head d t",
+        "tail d t/0/log.tsv",
+        "grep --color never --format txt v d",
+        "dump --print-data-log d/t-0/00000000000000000000.log",
+    ] {
+        let shown = scripts.succeed(&format!("script -qec 'topicfs {command}' /dev/null"));
+        assert!(shown.contains('v') && shown.contains('\\'), "{command}: {shown}");
+        assert_printable(command, shown.replace("\r\n", "\n").as_bytes());
+    }
+    scripts.succeed("script -qec 'topicfs cat d t | cat > piped' /dev/null");
+    assert_eq!(fs::read(scripts.path("piped")).unwrap(), [values.join(&b'\n'), vec![b'\n']].concat());
 }

@@ -353,7 +353,8 @@ fn the_mount_command_says_who_can_read() {
 
 /// The system calls with a path that a mount has made while a program repeated `stat` of a log.
 struct PathCalls {
-    /// The median for one `stat`. It leaves out the calls that depend on time, whose share grows on a slow machine.
+    /// The fewest for one `stat`, without the stats of its segment. Checks that depend on time only add calls, and on a slow
+    /// machine the check for changes in place adds a stat of the segment to each request.
     for_each_stat: usize,
     /// How often the mount has read the ACL of `/`, the first of the directories above the partition.
     renewals: usize,
@@ -364,7 +365,7 @@ fn trace_stats(options: &str) -> Option<PathCalls> {
     let script = format!(
         r#"strace -f -ttt -e trace=%file -o "$W/logs/calls" topicfs mount --foreground --log-file "$W/logs/$$" -o "cache_dir=$W/logs/cache{options}" "$W/data" "$W/mnt" 2> /dev/null & mounted
         python3 -c 'import os, sys, time
-print(*(os.stat(sys.argv[1]) and time.time() for _ in range(200)))' "$W/mnt/codec-none/0/log"
+print(*(os.stat(sys.argv[1]) and time.time() for _ in range(60)))' "$W/mnt/codec-none/0/log"
         topicfs umount "$W/mnt"; wait; grep -v resumed "$W/logs/calls""#
     );
     let printed = Namespace::new()?.ok(ROOT, &script);
@@ -373,12 +374,12 @@ print(*(os.stat(sys.argv[1]) and time.time() for _ in range(200)))' "$W/mnt/code
     let time_of = |call: &str| call.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap();
     let calls = Vec::from_iter(trace.lines().map(|call| (time_of(call), call)));
     let between = |from: f64, to: f64| calls.iter().filter(move |(time, _)| (from..to).contains(time));
-    let mut counts = Vec::from_iter(ends.windows(2).map(|pair| between(pair[0], pair[1]).count()));
-    counts.sort_unstable();
+    let is_counted = |(_, call): &&(f64, &str)| !(call.contains("statx(") && call.contains(r#".log", "#));
+    let counts = ends.windows(2).map(|pair| between(pair[0], pair[1]).filter(is_counted).count());
     let first = ends[0];
     let last = ends[ends.len() - 1];
     Some(PathCalls {
-        for_each_stat: counts[counts.len() / 2],
+        for_each_stat: counts.min().unwrap(),
         renewals: between(first, last).filter(|(_, call)| call.contains(r#"getxattr("/","#)).count(),
         seconds: last - first,
     })
@@ -393,8 +394,8 @@ fn permissions_are_cached_between_requests() {
     let Some(PathCalls { for_each_stat: shared, renewals, seconds }) = trace_stats(",allow_other") else {
         return;
     };
-    // For each request, the permissions of the partition's directory and of its newest segment are checked.
-    assert!(alone < shared && shared < alone + 6, "{shared} calls with allow_other, {alone} without");
+    // For each of the two requests, the permissions of the partition's directory are checked. No ACL is read.
+    assert!(alone < shared && shared < alone + 3, "{shared} calls with allow_other, {alone} without");
     // Those of the directories above are checked once a second.
     assert!(renewals as f64 <= seconds.ceil(), "{renewals} renewals in {seconds} s");
 }

@@ -111,7 +111,7 @@ fn check(plans: &[LogPlan]) {
     let options: Options = TopicOptions { tail_records: 7, ..TopicOptions::default() }.into();
     let fs = shown::open(data.path().to_str().unwrap(), options);
     let mut numbers = Numbers::new(plans[0].seed);
-    for (isolation, all) in [(Isolation::Uncommitted, "t/all"), (Isolation::Committed, "t/all@committed")] {
+    for (isolation, all) in [(Isolation::Uncommitted, "t/all@uncommitted"), (Isolation::AtRest, "t/all")] {
         let records = |pass: &dyn Fn(&ShownRecord) -> bool| {
             let of =
                 |model: &Model| model.records(isolation).into_iter().filter(|record| pass(record)).collect();

@@ -7,6 +7,7 @@ use std::path::Path;
 use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::clock::wait_for_new_file_times;
 use crate::common::fixtures::{self, Reading};
+use crate::common::model::lock_as_broker;
 use crate::common::model::{self, Directory, Isolation, Model, Numbers, Segment};
 use crate::common::mounted::{self, Mounted, topicfs};
 use crate::common::process::Run;
@@ -215,9 +216,9 @@ fn check_history(fs: &Fs, file: &str, history: &[ShownRecord]) {
     }
 }
 
-fn check_both(fs: &Fs, model: &Model) {
-    check(fs, "t/0", &model.records(Isolation::Uncommitted));
-    check(fs, "t/0@committed", &model.records(Isolation::Committed));
+fn check_both(fs: &Fs, model: &Model, committed: Isolation) {
+    check(fs, "t/0@uncommitted", &model.records(Isolation::Uncommitted));
+    check(fs, "t/0@committed", &model.records(committed));
 }
 
 fn options(max_memory: u64, cache: Option<&Path>) -> Options {
@@ -235,7 +236,7 @@ fn by_key_shows_the_records_of_random_logs() {
         let model = RandomLog::new(seed).log();
         let directory = Directory::of(&model);
         let fs = shown::open(directory.spec(), options([0, 1 << 20][usize::from(seed % 2 == 0)], None));
-        check_both(&fs, &model);
+        check_both(&fs, &model, Isolation::AtRest);
     }
 }
 
@@ -246,8 +247,9 @@ fn by_key_follows_appends_rolls_retention_and_compaction() {
         let mut model = random.log();
         model.checkpoint = None;
         let directory = Directory::of(&model);
+        let _lock = lock_as_broker(directory.path());
         let fs = shown::open(directory.spec(), options(u64::from(seed % 3 == 0) << 20, None));
-        check_both(&fs, &model);
+        check_both(&fs, &model, Isolation::Committed);
         for _ in 0..5 {
             wait_for_new_file_times();
             match random.numbers.below(4) {
@@ -272,7 +274,7 @@ fn by_key_follows_appends_rolls_retention_and_compaction() {
                     directory.append(model.segments.last().unwrap().base, &bytes);
                 }
             }
-            check_both(&fs, &model);
+            check_both(&fs, &model, Isolation::Committed);
         }
     }
 }
@@ -509,9 +511,9 @@ fn the_brokers_partitions_are_shown_as_their_consumers_read_them() {
                 let plain = |records: Vec<fixtures::ExpectedRecord>| -> Vec<ShownRecord> {
                     records.iter().map(ShownRecord::from).collect()
                 };
-                seen += check_consumed(&fs, &path, &plain(partition.records()));
-                if let Some(committed) = partition.committed_differ() {
-                    check_consumed(&fs, &format!("{path}@committed"), &plain(committed));
+                seen += check_consumed(&fs, &format!("{path}@uncommitted"), &plain(partition.records()));
+                if partition.committed_differ().is_some() {
+                    check_consumed(&fs, &path, &plain(partition.committed_at_rest()));
                 }
                 partitions += 1;
             }

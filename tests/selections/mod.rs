@@ -1,5 +1,6 @@
 //! Files that select or merge records: by time, by key, by transaction, and across partitions.
 
+mod aborted;
 mod all;
 mod by_key;
 mod head_tail;

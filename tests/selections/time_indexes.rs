@@ -175,7 +175,7 @@ fn a_lost_segment_and_a_corrupt_end_are_reported_among_skipped_segments() {
         let (source, time) = (directory.spec(), FIRST_MS + 95);
         let script = format!("set -- {source}/t-0/*.log; {accident}; topicfs cat --from @{time} {source} t");
         let (status, output, said) = bash(scratch.path(), &script);
-        assert_eq!((status, &*output), (0, "95\n"), "{accident}");
+        assert_eq!((status, &*output), (1, "95\n"), "{accident}");
         assert!(said.contains("missing or corrupt before the start time"), "{accident}: {said}");
     }
 }

@@ -141,7 +141,7 @@ struct Checked<'a> {
 
 impl<'a> Checked<'a> {
     fn new(model: &'a Model, isolation: Isolation) -> Self {
-        let path = if isolation == Isolation::Committed { "t/0@committed" } else { "t/0" };
+        let path = if isolation == Isolation::Uncommitted { "t/0@uncommitted" } else { "t/0@committed" };
         Self { model, isolation, path, records: model.records(isolation) }
     }
 
@@ -265,7 +265,10 @@ impl<'a> Checked<'a> {
         let largest = all.iter().map(|(_, time)| *time).filter(|time| *time >= 0).max();
         let found = all.iter().find(|(_, time)| Some(*time) == largest).map(|(offset, _)| *offset);
         assert_eq!(number(fs, &format!("{path}/max-timestamp")), found.filter(|offset| *offset < end));
-        assert_eq!(number(fs, &format!("{path}/latest")), Some(end));
+        // Under `@committed`, it is a consumer's end also in a log that has stopped.
+        let latest =
+            if self.isolation == Isolation::AtRest { self.model.end(Isolation::Committed) } else { end };
+        assert_eq!(number(fs, &format!("{path}/latest")), Some(latest));
         assert_eq!(number(fs, &format!("{path}/earliest")), Some(self.model.start()));
         assert_eq!(number(fs, &format!("{path}/last-stable")), Some(self.model.end(Isolation::Committed)));
     }
@@ -331,7 +334,7 @@ impl<'a> Checked<'a> {
 
 fn check_everything(directory: &Directory, model: &Model, seed: u64) {
     let mut numbers = Numbers::new(seed);
-    for isolation in [Isolation::Uncommitted, Isolation::Committed] {
+    for isolation in [Isolation::Uncommitted, Isolation::AtRest] {
         let checked = Checked::new(model, isolation);
         let open = || shown::open_default(directory.spec());
         let fs = open();

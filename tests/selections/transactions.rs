@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::common::batches::{self, Entry, Plan};
 use crate::common::fixtures::{self, Partition};
-use crate::common::model::Directory;
+use crate::common::model::{Directory, lock_as_broker};
 use crate::common::shown::{self, ShownRecord, read_offsets};
 use kafka_protocol::records::Compression;
 use topicfs::internals::catalog::Catalog;
@@ -60,6 +60,7 @@ fn after_retention_committed_records_equal_a_consumers() {
         let partitions = case.partitions();
         for partition in partitions.iter().filter(|partition| partition.committed_differ().is_some()) {
             let copy = fixtures::copy(&case.data());
+            let _lock = lock_as_broker(copy.path());
             let directory = copy.path().join(partition.dir.file_name().unwrap());
             for base in bases(&directory).split_off(1) {
                 delete_below(&directory, base);
@@ -97,6 +98,7 @@ fn with_open_transaction_before_start() -> (tempfile::TempDir, Partition, i64) {
 #[test]
 fn a_later_snapshot_replaces_a_torn_or_missing_one() {
     let (copy, partition, base) = with_open_transaction_before_start();
+    let _lock = lock_as_broker(copy.path());
     let directory = copy.path().join(partition.dir.file_name().unwrap());
     let path = format!("{}/{}@committed", partition.topic, partition.number);
     let first = directory.join(format!("{base:020}.snapshot"));
@@ -248,6 +250,7 @@ fn large() -> Directory {
 #[test]
 fn transactions_of_sealed_segments_are_saved() {
     let (directory, cache) = (large(), tempfile::tempdir().unwrap());
+    let _lock = lock_as_broker(directory.path());
     let options = || Options {
         cache: CacheOptions { directory: Some(cache.path().join("c")), ..CacheOptions::default() },
         ..Options::default()
@@ -270,7 +273,8 @@ fn transactions_of_sealed_segments_are_saved() {
     let file = topicfs::internals::storage::files::open(&directory.file(0, "log")).unwrap();
     let saved = sidecars.load(&file, "transactions").unwrap().bytes().to_vec();
     sidecars.save(&file, "transactions", &saved[..48]).unwrap();
-    assert_eq!(shown().0, [12_000, 12_001, 12_004, 12_005, 12_007], "no events");
+    let fs = shown::open(directory.spec(), options());
+    assert_eq!(shown::text(&fs, "t/0/offsets/last-stable"), "12008\n", "no events");
     // Saved data that belongs to another state of the segment must not be used.
     for (at, what) in
         [(3, "version"), (15, "length"), (23, "smallest offset"), (31, "next segment"), (74, "event")]

@@ -231,7 +231,8 @@ fn threads_share_the_answers_of_a_cluster_and_give_the_same_records() {
         let (log, directory) = (long_log(numbers), tempfile::tempdir().unwrap());
         let cluster = FakeCluster::start(&log).with_full_answers();
         let (flag, isolation) =
-            [("", Isolation::Uncommitted), ("--committed", Isolation::Committed)][seed as usize % 2];
+            [("-o isolation=read_uncommitted", Isolation::Uncommitted), ("", Isolation::Committed)]
+                [seed as usize % 2];
         let from = numbers.below(100) as i64;
         let wanted =
             Vec::from_iter(log.records(isolation).into_iter().filter(|record| record.offset >= from));

@@ -61,7 +61,7 @@ fn add_partition(data: &Path, partition: i64, base: i64, times: &[i64]) {
     fs::rename(beside.path().join(&name), data.join(&name)).unwrap();
 }
 
-/// A topic with the records 10 and 30 in partition 0, and 20 in partition 2.
+/// A topic with the records 10 and 30 in partition 0, and 20 in partition 2. It lacks partition 1, which is a fault.
 fn two_partitions() -> TempDir {
     let data = tempfile::tempdir().unwrap();
     add_partition(data.path(), 0, 0, &[10, 30]);
@@ -131,7 +131,7 @@ fn partitions_of_a_new_topic_of_the_same_name_do_not_join() {
 #[test]
 fn idle_programs_print_an_added_partition_once() {
     let data = two_partitions();
-    let Some(mounted) = Mounted::new(data.path()) else { return };
+    let Some(mounted) = Mounted::with(data.path(), "on_damage=skip") else { return };
     let tail = |follow, path| Reader::start(&["tail", follow, "-s", "0.05"], &mounted.path(path));
     let command =
         |path| Reader::spawn(topicfs().args(["tail", "-f"]).arg(data.path()).arg(path), data.path());
@@ -161,7 +161,7 @@ fn idle_programs_print_an_added_partition_once() {
 #[test]
 fn a_poll_ends_when_a_partition_with_records_is_added() {
     let data = two_partitions();
-    let Some(mounted) = Mounted::new(data.path()) else { return };
+    let Some(mounted) = Mounted::with(data.path(), "on_damage=skip") else { return };
     let path = mounted.path("t/all/follow");
     let mut file = OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(path).unwrap();
     // Unlike poll, epoll asks the mount only once, and then waits to be notified.
@@ -182,7 +182,7 @@ fn a_poll_ends_when_a_partition_with_records_is_added() {
 #[test]
 fn inotify_reports_the_growth_of_an_added_partition() {
     let data = two_partitions();
-    let Some(mounted) = Mounted::new(data.path()).filter(|_| is_root()) else { return };
+    let Some(mounted) = Mounted::with(data.path(), "on_damage=skip").filter(|_| is_root()) else { return };
     let file = fs::File::open(mounted.path("t/all/log")).unwrap();
     let events = inotify::init(inotify::CreateFlags::CLOEXEC | inotify::CreateFlags::NONBLOCK).unwrap();
     inotify::add_watch(&events, mounted.path("t/all"), inotify::WatchFlags::MODIFY).unwrap();

@@ -2,11 +2,13 @@
 
 use std::io::Read;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
 use super::aws::{SOURCE, bucket};
-use super::web::Web;
+use super::web::{Web, reply};
 use crate::common::mounted::{self, Mounted, has, is_root, wait_until};
 use crate::common::process::{Run, lossy};
 use crate::common::script::{Scripts, sh};
@@ -44,11 +46,48 @@ pub fn clear(cache: &Path) {
 }
 
 #[test]
+fn by_default_no_record_outlives_its_reader() {
+    let scripts = Scripts::new();
+    let (read, records) = sources(&scripts, &SimulatedCluster::start(1, 1));
+    assert_eq!(scripts.succeed(&read), records);
+    assert_eq!(scripts.succeed(WITH_RECORDS), "");
+    assert_eq!(listed(&scripts.path("cache/topicfs")), [""; 0]);
+}
+
+#[test]
+fn a_bucket_authorises_each_reader_of_cached_ranges() {
+    let scripts = Scripts::new();
+    let is_denied = Arc::new(AtomicBool::new(false));
+    let denies = is_denied.clone();
+    let server = Web::start(move |request, _| {
+        let is_listing = request.starts_with("GET /logs/?");
+        match request.contains("range: bytes=0-0\r\n") {
+            _ if !is_listing && denies.load(Ordering::Relaxed) => {
+                reply("403 Forbidden", "<Error><Code>AccessDenied</Code></Error>")
+            }
+            true => reply("206 Partial Content\r\nContent-Range: bytes 0-0/*", [0]),
+            false => bucket(request),
+        }
+    });
+    let read = format!(
+        "AWS_EC2_METADATA_DISABLED=true topicfs cat -o cache=on,s3.anonymous,s3.endpoint={} {SOURCE} t/0/log",
+        server.url
+    );
+    for _ in 0..2 {
+        assert_eq!(scripts.succeed(&read), "more 0\n");
+    }
+    assert!(server.requests().last().unwrap().contains("bytes=0-0"), "{:?}", server.requests());
+    is_denied.store(true, Ordering::Relaxed);
+    let (code, said) = scripts.run(&read);
+    assert!(code != 0 && !said.contains("more 0"), "{said}");
+}
+
+#[test]
 fn each_source_is_listed_and_goes_by_age_or_on_demand() {
     let scripts = Scripts::new();
     let cluster = SimulatedCluster::start(1, 1);
     let (read, records) = sources(&scripts, &cluster);
-    let cache = scripts.path("cache/topicfs");
+    let (read, cache) = (format!("o=-ocache=on; {read}"), scripts.path("cache/topicfs"));
     assert_eq!(scripts.succeed(&read), records);
     let all = [scripts.path("d.tgz").display().to_string(), cluster.spec(), "s3://logs".to_owned()];
     assert_eq!(listed(&cache), all);
@@ -57,7 +96,7 @@ fn each_source_is_listed_and_goes_by_age_or_on_demand() {
     scripts.succeed("echo mine | tee cache/topicfs/notes cache/topicfs/clusters/my.source; find cache -type f -exec touch -d '25 hours ago' {} +");
     let table = scripts.succeed("topicfs cache");
     assert!(table.starts_with(cache.to_str().unwrap()) && table.contains("1d1h ago"), "{table}");
-    scripts.succeed("topicfs ls -o cache_age=2d d.tgz");
+    scripts.succeed("topicfs ls -o cache=on,cache_age=2d d.tgz");
     assert_eq!(listed(&cache), all);
     scripts.succeed("topicfs ls d");
     assert_eq!(listed(&cache), all[..1], "only the tar file was used again");
@@ -146,7 +185,7 @@ fn a_mount_without_a_cache_reads_and_follows_more_than_its_memory_holds() {
 
 #[test]
 fn a_running_mount_lets_records_go_and_its_readers_go_on() {
-    for options in ["", "cache_age=3s"] {
+    for options in ["cache=on", "cache=on,cache_age=3s"] {
         let cluster = SimulatedCluster::start(1, 1);
         let lines = cluster.fill(0, 0..400, 5000);
         let Some(mount) = Mounted::with(cluster.spec(), options) else { return };
@@ -156,7 +195,7 @@ fn a_running_mount_lets_records_go_and_its_readers_go_on() {
         file.read_exact(&mut shown).unwrap();
         wait_until("records were saved", || cache.join("clusters").exists());
         wait_until("they are gone", || {
-            if options.is_empty() {
+            if options == "cache=on" {
                 clear(&cache);
             }
             std::thread::sleep(std::time::Duration::from_millis(200));
@@ -178,7 +217,7 @@ fn a_mount_fetches_partitions_together_again_after_the_cache_has_lost_them() {
         "cat t/all/tail-900.tsv",
         "cp t/all/log.tsv /dev/stdout",
     ]) {
-        let Some(mount) = Mounted::with(cluster.spec(), "") else { return };
+        let Some(mount) = Mounted::with(cluster.spec(), "cache=on") else { return };
         let cache = mount.point().with_file_name("cache");
         let lines = sh(mount.point(), script).succeed();
         assert_eq!(lines.lines().count(), 3 * PARTITIONS);
@@ -186,8 +225,9 @@ fn a_mount_fetches_partitions_together_again_after_the_cache_has_lost_them() {
         clear(&cache);
         cluster.take_traffic();
         assert!(sh(mount.point(), script).succeed() == lines);
-        let requests = cluster.take_traffic().requests;
-        assert!(requests < PARTITIONS * 2 / 3, "{script}: {requests} requests");
+        // The mount also asks for the offsets of open files, as often as the time allows.
+        let fetches = cluster.take_traffic().fetches;
+        assert!(fetches < PARTITIONS / 5, "{script}: {fetches} fetches");
     }
 }
 

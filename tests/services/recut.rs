@@ -26,7 +26,7 @@ fn read_ranges(seed: u64) {
     let cluster = start(seed);
     let all = cluster.fill(0, 0..600, 20);
     let lines: Vec<_> = all.split_inclusive('\n').collect();
-    let Some(mount) = Mounted::new(cluster.spec()) else { return };
+    let Some(mount) = Mounted::with(cluster.spec(), "cache=on") else { return };
     let mut numbers = Numbers::new(seed);
     for _ in 0..12 {
         let first = numbers.below(550);
@@ -37,13 +37,13 @@ fn read_ranges(seed: u64) {
         cluster.with(|state| state.logs[0].elect(numbers.below(3)));
     }
     assert_eq!(lossy(&mounted::read(&mount.path("t/0/log.tsv"))), all, "seed {seed}");
-    let cache = format!("-ocache_dir={}", mount.point().with_file_name("cache").display());
+    let cache = format!("-ocache=on,cache_dir={}", mount.point().with_file_name("cache").display());
     assert_eq!(
         mounted::topicfs().args(["cat", &cache, &cluster.spec(), "t/0/log.tsv"]).succeed(),
         all,
         "seed {seed}"
     );
-    mounted::topicfs().args(["cache", "--clear", &cache]).succeed();
+    clear(&mount.point().with_file_name("cache"));
     assert_eq!(lossy(&mounted::read(&mount.path("t/0/log"))).lines().count(), 600, "seed {seed}");
     assert!(!mount.log().contains("replaced"), "seed {seed}: {}", mount.log());
 }
@@ -57,7 +57,7 @@ fn lost_batches_that_never_come_back_fail_at_most_one_read() {
 fn lose_batches(seed: u64) {
     let cluster = start(seed);
     let all = cluster.fill(0, 0..200, 20);
-    let Some(mount) = Mounted::new(cluster.spec()) else { return };
+    let Some(mount) = Mounted::with(cluster.spec(), "cache=on") else { return };
     let cache = mount.point().with_file_name("cache");
     for round in 0..3 {
         wait_until("the files are closed", || mount.descriptors_below(&cache.join("clusters")).is_empty());

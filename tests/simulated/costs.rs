@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::Instant;
 
+use kafka_protocol::records::Compression;
+
 use super::{open, text};
 use crate::common::batches::Plan;
 use crate::common::mounted::{Mounted, has, wait_until};
@@ -70,6 +72,32 @@ fn check_command(path: &str, lines: usize) {
 #[test]
 fn merged_partitions_share_their_fetches() {
     check_command("t/all/log", PARTITIONS * RECORDS as usize);
+}
+
+#[test]
+#[ignore = "reads hundreds of partitions"]
+fn the_searches_for_markers_share_their_fetches() {
+    const TRANSACTIONS: i64 = 4;
+    let (cluster, directory) = (SimulatedCluster::start(PARTITIONS, 0), tempfile::tempdir().unwrap());
+    cluster.with(|state| {
+        for (partition, log) in state.logs.iter_mut().enumerate() {
+            // Each log takes two fetches, and the first one ends within the aborted transaction.
+            for number in 0..TRANSACTIONS {
+                for _ in 0..4 {
+                    let plain = Plan::of(vec![record(partition, log.end, 3000)], Compression::None);
+                    log.append_batch(Plan { producer: 7, is_transactional: true, ..plain });
+                }
+                log.append_batch(Plan::marker(log.end, 7, number != 2));
+            }
+        }
+    });
+    let lines = PARTITIONS * 4 * (TRANSACTIONS as usize - 1);
+    let cat = format!("topicfs cat --format '%o\\n' {}", cluster.spec());
+    for script in [format!("{cat} t"), format!("{cat} --where true t")] {
+        check_download(&cluster, directory.path(), &script, lines);
+    }
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    check_download(&cluster, mounted.point(), "cut -c 1 t/log", lines);
 }
 
 #[test]

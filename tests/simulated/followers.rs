@@ -74,7 +74,7 @@ fn tail_by_name_repeats_nothing_after_retention() {
 fn tail_by_name_repeats_nothing_when_cached_records_are_compacted() {
     let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
     cluster.fill(0, 0..10, 0);
-    let options = format!("cache_dir={}", cache.path().display());
+    let options = format!("cache=on,cache_dir={}", cache.path().display());
     let Some(mounted) = Mounted::with(cluster.spec(), &options) else { return };
     let mut followers = Followers::start(Program::TailByName, &mounted, &FOLLOWED);
     followers.check_once_until(10);

@@ -76,13 +76,16 @@ fn one_program_asks_for_the_ends_of_many_partitions_together() {
     let script = format!("cat $M/t/{{0..{}}}/log.tsv", PARTITIONS - 1);
     assert!(run_in(&mounted, &script).1 == expected);
     cluster.take_traffic();
+    let begun = std::time::Instant::now();
     assert!(run_in(&mounted, &script).1 == expected);
-    let traffic = cluster.take_traffic();
-    assert!(traffic.requests < PARTITIONS / 2 && traffic.fetches == 0, "{traffic:?}");
+    let (traffic, seconds) = (cluster.take_traffic(), begun.elapsed().as_secs() as usize);
+    assert!(traffic.requests < PARTITIONS / 2 && traffic.batch_bytes == 0, "{traffic:?}");
+    // One fetch a second asks whether the topic may still be read.
+    assert!(traffic.fetches <= 1 + seconds, "{traffic:?} in {seconds} s");
 }
 
 #[test]
-fn ranges_below_a_known_end_need_no_new_end() {
+fn a_new_reader_of_cached_records_takes_one_request() {
     const READERS: usize = 10;
     let cluster = SimulatedCluster::start(1, 0);
     cluster.fill(0, 0..10, 0);
@@ -94,10 +97,14 @@ fn ranges_below_a_known_end_need_no_new_end() {
         cluster.take_traffic();
         let script = format!("for reader in $(seq {READERS}); do sleep 0.1; cat $M/t/0/{path}; done");
         printed_offsets(&mounted, &script);
-        cluster.take_traffic().requests
+        cluster.take_traffic()
     };
-    let (growing, closed) = (requests_of("log.jsonl"), requests_of("by-offset/2..4.jsonl"));
-    assert!(closed * 2 <= growing, "{closed} requests for the range, and {growing} for the log");
+    // Each reader asks with one fetch whether the topic may still be read. Its answer has the end, so a log needs no more than a range.
+    for path in ["log.jsonl", "by-offset/2..4.jsonl"] {
+        let traffic = requests_of(path);
+        assert!(traffic.requests - traffic.fetches < READERS, "{path}: {traffic:?}");
+        assert!(traffic.requests < 2 * READERS && traffic.batch_bytes == 0, "{path}: {traffic:?}");
+    }
 }
 
 #[test]
@@ -110,7 +117,7 @@ fn no_old_end_is_shown_during_an_outage() {
     });
     let Some(mounted) = Mounted::with(cluster.spec(), "cluster_timeout=1s") else { return };
     assert_eq!(
-        printed_offsets(&mounted, "cat $M/t/0/log.jsonl $M/t/0@committed/tail-2.jsonl"),
+        printed_offsets(&mounted, "cat $M/t/0@uncommitted/log.jsonl $M/t/0@committed/tail-2.jsonl"),
         [0, 1, 2, 3, 4, 5, 3, 4]
     );
     cluster.with(|state| {

@@ -296,7 +296,7 @@ fn a_copy_ends_although_the_cleaner_keeps_overtaking_it() {
             }
         });
         // On a crowded machine, the copy may catch up with that thread.
-        let warns = |_| matches!(bash(directory.path(), &script), (0, _, said) if said.contains("overtaken the reader 10 times") && said.contains("--resume adds them"));
+        let warns = |_| matches!(bash(directory.path(), &script), (1, _, said) if said.contains("overtaken the reader 10 times") && said.contains("--resume adds them"));
         let has_warned = (0..20).any(warns);
         is_done.store(true, Ordering::Relaxed);
         has_warned

@@ -77,7 +77,7 @@ fn any_place_of_a_long_read_keeps_its_bytes_without_another_download() {
 fn a_passed_place_is_stale_once_its_records_are_gone() {
     for change in ["compaction", "retention", "truncation"] {
         let (cluster, lines) = cluster_of_many_runs();
-        let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+        let Some(mounted) = Mounted::with(cluster.spec(), "cache=on") else { return };
         let path = mounted.path("t/0/log.tsv");
         let file = File::open(&path).unwrap();
         assert_eq!(file.metadata().unwrap().len(), lines.len() as u64);

@@ -11,6 +11,8 @@ mod lasting;
 mod model;
 mod newcomers;
 mod overtaken;
+mod periods;
+mod permissions;
 mod reader;
 mod retention;
 mod search;
@@ -24,7 +26,7 @@ use std::time::Duration;
 
 use kafka_protocol::records::Compression;
 use topicfs::internals::fs::mounted::Fs;
-use topicfs::internals::opened::options::{CacheOptions, Options};
+use topicfs::internals::opened::options::{Cache, CacheOptions, Options};
 
 use crate::common::batches::Plan;
 use crate::common::mounted::Mounted;
@@ -36,11 +38,16 @@ use crate::common::simulated::SimulatedCluster;
 /// A new reader sees changes of the log after this time.
 const PROMISED_AGE: Duration = Duration::from_millis(100);
 
+/// Later calls find the records of earlier ones in `cache`.
 fn open(cluster: &SimulatedCluster, cache: &Path) -> Fs {
     shown::open(
         &cluster.spec(),
         Options {
-            cache: CacheOptions { directory: Some(cache.to_owned()), ..CacheOptions::default() },
+            cache: CacheOptions {
+                mode: Cache::On,
+                directory: Some(cache.to_owned()),
+                ..CacheOptions::default()
+            },
             ..Options::default()
         },
     )

@@ -13,7 +13,7 @@ use crate::common::simulated::{BROKERS, Log, SimulatedCluster, record};
 use crate::common::size::scaled;
 
 const PRODUCER: i64 = 7;
-const PATHS: [&str; 4] = ["0/log", "0@committed/log", "0@committed/tail-9999", "all@committed/log"];
+const PATHS: [&str; 4] = ["0@uncommitted/log", "0/log", "0/tail-9999", "all/log"];
 
 /// What the producer knows of its log.
 #[derive(Default)]
@@ -71,12 +71,12 @@ impl Ledger {
 
 #[test]
 fn a_new_reader_gets_all_that_a_consumer_gets_and_no_aborted_record() {
-    for seed in 0..scaled(6) {
+    for (seed, mode) in (0..scaled(6)).map(|seed| (seed, "on")).chain([(0, "sizes")]) {
         let numbers = &mut fastrand::Rng::with_seed(seed);
         let (cluster, cache) = (SimulatedCluster::start(1, seed), tempfile::tempdir().unwrap());
         // With few batches in a run, the mount can list neither all runs nor keep all of them open.
         cluster.with(|state| state.fetch_max_bytes = [1, 300, 1000][seed as usize % 3]);
-        let options = format!("cache_dir={}", cache.path().display());
+        let options = format!("cache={mode},cache_dir={}", cache.path().display());
         let Some(mounted) = Mounted::with(cluster.spec(), &options) else { return };
         let (mut ledger, mut other) = (Ledger::default(), None);
         for step in 0..25 {
@@ -91,7 +91,7 @@ fn a_new_reader_gets_all_that_a_consumer_gets_and_no_aborted_record() {
             let path = PATHS[numbers.usize(..PATHS.len())];
             let (code, output, said) = run_in(&mounted, &format!("cat $M/t/{path}.jsonl"));
             let case = format!("seed {seed}, step {step}, {path}: {said}{}", mounted.log());
-            let (shown, is_committed) = (BTreeSet::from_iter(offsets(output)), path.contains('@'));
+            let (shown, is_committed) = (BTreeSet::from_iter(offsets(output)), !path.contains('@'));
             let served = cluster.with(|state| ledger.served(&state.logs[0], is_committed));
             assert_eq!((code, &served - &shown), (0, BTreeSet::new()), "{case}it shows {shown:?}");
             let is_wrong = is_committed && shown.iter().any(|offset| ledger.is_aborted(*offset));

@@ -74,7 +74,7 @@ fn an_older_hit_does_not_pass_for_the_last_one() {
     const FILTER: &str = "--where '.key == \"moved\" or .offset == 7' $S t";
     assert_eq!(run(&format!("tail -n 1 {FILTER}")), (0, NEW.to_owned(), String::new()));
     let (status, _, said) = run(&format!("grep --newest-first -m 1 '' {FILTER}"));
-    assert!(status == 0 && said.contains("Repeat the search"), "{said}");
+    assert!(status == 2 && said.contains("Repeat the search"), "{said}");
 }
 
 #[test]
@@ -87,9 +87,9 @@ fn an_end_that_the_user_has_named_stays() {
 }
 
 #[test]
-fn a_backward_search_warns_only_of_a_later_hit() {
+fn a_backward_search_fails_only_for_a_later_hit() {
     let (status, _, said) = run("grep --newest-first --in key moved $S t");
-    assert!(status == 1 && said.contains("Repeat the search"), "{said}");
+    assert!(status == 2 && said.contains("Repeat the search"), "{said}");
     let (status, output, _) = run(
         "grep --newest-first --in key moved $S t; topicfs grep --newest-first --in key moved --format txt $S t",
     );

@@ -32,7 +32,8 @@ fn a_thousand_partitions_share_their_fetches_and_a_repetition_downloads_nothing(
     let (cluster, directory) = (SimulatedCluster::start(1000, 0), tempfile::tempdir().unwrap());
     // The long partition must not keep the small fetches that it gets beside the others.
     (0..1000).for_each(|partition| fill(&cluster, partition, if partition == 7 { 2000 } else { 1 }));
-    let script = grep(&cluster, r"-c '^\d+ \d*7 '") + " | cut -d: -f2 | sort -n | uniq -c | tr -s ' '";
+    let script =
+        grep(&cluster, r"-o cache=on -c '^\d+ \d*7 '") + " | cut -d: -f2 | sort -n | uniq -c | tr -s ' '";
     let (output, traffic) = run_cheaply(&cluster, directory.path(), &script);
     assert_eq!(output, " 999 1\n 1 2000\n");
     assert!(traffic.batch_bytes <= size(&cluster) * 5 / 4, "{traffic:?}");
@@ -56,13 +57,15 @@ fn a_search_fills_only_its_share_of_the_cache() {
     let (cluster, directory) = (SimulatedCluster::start(2, 0), tempfile::tempdir().unwrap());
     fill(&cluster, 0, 300);
     fill(&cluster, 1, 2000);
-    let cat =
-        format!("topicfs cat -o cache_dir=$PWD/cache,unpack_limit=12M {} t/0/log | wc -l", cluster.spec());
+    let cat = format!(
+        "topicfs cat -o cache=on,cache_dir=$PWD/cache,unpack_limit=12M {} t/0/log | wc -l",
+        cluster.spec()
+    );
     run_cheaply(&cluster, directory.path(), &cat);
     let before = cached_bytes(directory.path());
     for _ in 0..3 {
         assert_eq!(
-            bash(directory.path(), &(grep(&cluster, "-o unpack_limit=12M -c x") + " t/1")).1,
+            bash(directory.path(), &(grep(&cluster, "-o cache=on,unpack_limit=12M -c x") + " t/1")).1,
             "t/1:20000\n"
         );
     }

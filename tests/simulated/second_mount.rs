@@ -49,13 +49,14 @@ fn maps_times_transactions_and_keys_are_not_made_again() {
     let keyed = ShownRecord { key: Some(b"k".to_vec()), ..record(0, 34, 0) };
     cluster.with(|state| state.logs[0].append(vec![keyed]));
     // The listing of `offsets` needs the times, since they include the leader epochs.
-    let paths = ["t/0/log.tsv", "t/0@committed/log.tsv", "t/0/by-key/k", "t/0/offsets/"];
+    let paths = ["t/0@uncommitted/log.tsv", "t/0/log.tsv", "t/0/by-key/k", "t/0/offsets/"];
     let (first, measured) = mount_and_read(&cluster, cache.path(), &paths);
     assert!(first.starts_with(&(before.clone() + &aborted + &committed)), "{first}");
     assert!(first.contains(&(before + &committed)) && measured > 0.0, "{first}");
     let files = saved(cache.path());
-    for kind in ["-all", "-committed-", "-transactions", "-times"] {
-        assert!(files.keys().filter(|name| name.contains(kind)).count() > 1, "{kind}: {files:?}");
+    // Only a run with a transaction has entries for `read_committed`.
+    for (kind, least) in [("-all", 2), ("-committed", 1), ("-transactions", 1), ("-times", 2)] {
+        assert!(files.keys().filter(|name| name.contains(kind)).count() >= least, "{kind}: {files:?}");
     }
     // One index has the keys of all runs.
     assert_eq!(files.keys().filter(|name| name.contains("-keys")).count(), 1, "{files:?}");

@@ -52,7 +52,7 @@ fn a_lost_cache_and_a_compaction_fail_no_new_reader() {
             (0..2 * KEYS)
                 .for_each(|offset| state.logs[0].append(vec![keyed(offset, &(offset / 2).to_string())]));
         });
-        let options = format!("cache_dir={},tail_records=3", cache.path().display());
+        let options = format!("cache=on,cache_dir={},tail_records=3", cache.path().display());
         let Some(mounted) = Mounted::with(cluster.spec(), &options) else { return };
         assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl").len() as i64, 2 * KEYS);
         let _other = File::open(mounted.path("t/0/tail.jsonl")).unwrap();
@@ -120,7 +120,7 @@ fn a_new_reader_keeps_the_runs_that_another_process_deletes() {
     let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
     cluster.with(|state| state.fetch_max_bytes = 1);
     cluster.fill(0, 0..RECORDS, 0);
-    let options = format!("cache_dir={}", cache.path().display());
+    let options = format!("cache=on,cache_dir={}", cache.path().display());
     let Some(mounted) = Mounted::with(cluster.spec(), &options) else { return };
     assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl").len() as i64, RECORDS);
     let reader = File::open(mounted.path("t/0/log.tsv")).unwrap();
@@ -160,11 +160,13 @@ fn a_table_keeps_the_value_before_a_removed_abort() {
         offsets(output)
     };
     clean_an_aborted_value(&cluster, || {
-        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1]);
-        assert_eq!(command("cat SOURCE t/0/table.jsonl"), [1]);
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0@uncommitted/log.jsonl"), [0, 1]);
+        assert_eq!(command("cat SOURCE t/0@uncommitted/table.jsonl"), [1]);
     });
-    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/table.jsonl"), [0, 3]);
-    assert_eq!(command("cat SOURCE t/0/table.jsonl"), [0, 3]);
+    for partition in ["0@uncommitted", "0"] {
+        assert_eq!(printed_offsets(&mounted, &format!("cat $M/t/{partition}/table.jsonl")), [0, 3]);
+        assert_eq!(command(&format!("cat SOURCE t/{partition}/table.jsonl")), [0, 3]);
+    }
 }
 
 #[test]
@@ -172,7 +174,7 @@ fn a_cached_record_is_not_committed_by_the_next_marker_when_its_own_is_gone() {
     let cluster = SimulatedCluster::start(1, 0);
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     clean_an_aborted_value(&cluster, || {
-        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1]);
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0@uncommitted/log.jsonl"), [0, 1]);
     });
     assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [0, 3]);
 }
@@ -208,7 +210,7 @@ fn an_open_file_does_not_take_a_deleted_transaction_for_aborted() {
             let Some(mounted) = Mounted::new(cluster.spec()) else { return };
             let mut reader = None;
             delete_a_cached_transaction(&cluster, start, || {
-                assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1, 2]);
+                assert_eq!(printed_offsets(&mounted, "cat $M/t/0@uncommitted/log.jsonl"), [0, 1, 2]);
                 let reader = reader.insert(File::open(mounted.path(path)).unwrap());
                 assert_eq!(offsets(read_to_string(reader).unwrap()), [0]);
             });
@@ -227,7 +229,7 @@ fn a_deleted_transaction_in_the_cache_fails_no_new_reader() {
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     let mut other = None;
     delete_a_cached_transaction(&cluster, 2, || {
-        assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [0, 1, 2]);
+        assert_eq!(printed_offsets(&mounted, "cat $M/t/0@uncommitted/log.jsonl"), [0, 1, 2]);
         let other = other.insert(File::open(mounted.path("t/0@committed/tail.jsonl")).unwrap());
         assert_eq!(offsets(read_to_string(other).unwrap()), [0]);
     });
@@ -252,7 +254,9 @@ fn a_deleted_transaction_in_the_cache_fails_no_new_reader() {
             assert_eq!(code, 0, "{words}: {said}");
             offsets(output)
         };
-        delete_a_cached_transaction(&cluster, 2, || assert_eq!(run("cat"), [0, 1, 2]));
+        delete_a_cached_transaction(&cluster, 2, || {
+            assert_eq!(run("cat -o isolation=read_uncommitted"), [0, 1, 2]);
+        });
         assert_eq!(run(&format!("{words} --committed")), [2, 5], "{words}");
     }
 }
@@ -267,7 +271,7 @@ fn a_lost_marker_is_not_forgotten_when_another_leader_shows_an_earlier_gap() {
         state.logs[0].append_batch(in_transaction(keyed(2, "aborted")));
         state.logs[0].open_from = Some(2);
     });
-    let mut other = File::open(mounted.path("t/0/by-offset/2...jsonl")).unwrap();
+    let mut other = File::open(mounted.path("t/0@uncommitted/by-offset/2...jsonl")).unwrap();
     assert_eq!(offsets(read_to_string(&mut other).unwrap()), [2]);
     cluster.with(|state| {
         let log = &mut state.logs[0];
@@ -278,10 +282,10 @@ fn a_lost_marker_is_not_forgotten_when_another_leader_shows_an_earlier_gap() {
         log.open_from = None;
     });
     outlast(PROMISED_AGE);
-    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/by-offset/3...jsonl"), [4]);
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0@uncommitted/by-offset/3...jsonl"), [4]);
     cluster.with(|state| state.logs[0].elect(1));
     outlast(PROMISED_AGE);
-    assert_eq!(printed_offsets(&mounted, "cat $M/t/0/log.jsonl"), [1, 2, 4]);
+    assert_eq!(printed_offsets(&mounted, "cat $M/t/0@uncommitted/log.jsonl"), [1, 2, 4]);
     assert_eq!(printed_offsets(&mounted, "cat $M/t/0@committed/log.jsonl"), [1, 4]);
 }
 
@@ -330,12 +334,9 @@ fn an_open_tail_shows_no_aborted_record_after_retention() {
         std::fs::remove_file(log.segment(0)).unwrap();
         drop(paused);
         let newest = printed_offsets(&mounted, "cat $M/t/0@committed/tail.jsonl");
-        assert_eq!(newest, if is_idle { vec![0, 3, 4] } else { vec![5] });
-        // The mount has not seen whether a transaction began or ended with the offset 4.
-        match read_to_string(&mut tail) {
-            Ok(later) => assert!(is_idle && offsets(&later) == [4], "{later}"),
-            Err(error) => assert!(!is_idle && error.raw_os_error() == Some(libc::ESTALE), "{error}"),
-        }
+        let later = Vec::from_iter(4..=next);
+        assert_eq!(newest, [&[0, 3], &later[..]].concat());
+        assert_eq!(offsets(read_to_string(&mut tail).unwrap()), later);
     }
 }
 

@@ -173,8 +173,10 @@ fn a_key_has_the_value_of_one_state_of_its_log() {
 fn a_listing_has_the_keys_with_a_value_in_one_state_of_their_log() {
     for seed in 0..scaled(12) {
         let case = Case::new(seed);
-        let script =
-            format!("topicfs ls -o by_key.listed,cache_dir=$PWD/cache {} t/by-key", case.cluster.spec());
+        let script = format!(
+            "topicfs ls -o by_key.listed,cache=on,cache_dir=$PWD/cache {} t/by-key",
+            case.cluster.spec()
+        );
         if seed % 2 == 1 {
             // With a saved index, the cleaner runs while the records of the names are read.
             let change = case.cluster.with(|state| state.change.take());
@@ -219,7 +221,7 @@ fn a_command_shows_no_deleted_value_that_an_earlier_one_has_cached() {
         cases.into_iter().flat_map(|case| [(case, false), (case, true)])
     {
         let (cluster, directory) = (two_keys(), tempfile::tempdir().unwrap());
-        let script = format!("topicfs cat -o cache_dir=$PWD/cache {} t/{path}", cluster.spec());
+        let script = format!("topicfs cat -o cache=on,cache_dir=$PWD/cache {} t/{path}", cluster.spec());
         assert!(bash(directory.path(), &script).1.starts_with("0 0 "));
         cluster.with(|state| lose_tombstone(&mut state.logs[0]));
         if is_indexed {
@@ -247,7 +249,7 @@ fn a_time_for_tombstones_is_not_trusted_where_the_cleaner_may_be_quicker() {
                 vec![("delete.retention.ms", ms.to_owned()), ("message.format.version", format.to_owned())];
             state.newest_fetch = newest_fetch;
         });
-        let script = format!("topicfs cat -o cache_dir=$PWD/cache {} t/table", cluster.spec());
+        let script = format!("topicfs cat -o cache=on,cache_dir=$PWD/cache {} t/table", cluster.spec());
         assert_eq!(bash(directory.path(), &script).1, "0 0 \n0 1 \n");
         cluster.with(|state| lose_tombstone(&mut state.logs[0]));
         assert_eq!(bash(directory.path(), &script).1, "0 1 \n0 3 \n", "{ms}, {format}, {newest_fetch}");
@@ -311,7 +313,7 @@ fn a_command_uses_no_cached_gap_of_another_replica() {
         let cat = |path| {
             bash(
                 directory.path(),
-                &format!("topicfs cat -o cache_dir=$PWD/cache {} t/{path}", cluster.spec()),
+                &format!("topicfs cat -o cache=on,cache_dir=$PWD/cache {} t/{path}", cluster.spec()),
             )
         };
         assert_eq!(cat("0/by-offset/2..4.txt").1, "0 3 \n");
@@ -365,7 +367,7 @@ fn a_table_warns_if_another_follower_answers_for_its_cached_values() {
 #[test]
 fn a_look_up_that_meets_an_election_does_not_trust_the_gaps_in_its_index() {
     let (cluster, directory) = (two_keys(), tempfile::tempdir().unwrap());
-    let index = format!("topicfs cat -o cache_dir=$PWD {} t/by-key/none", cluster.spec());
+    let index = format!("topicfs cat -o cache=on,cache_dir=$PWD {} t/by-key/none", cluster.spec());
     bash(directory.path(), &index);
     cluster.with(|state| lose_tombstone(&mut state.logs[0]));
     bash(directory.path(), &index);
@@ -411,7 +413,7 @@ fn a_table_is_downloaded_once_with_the_defaults_and_at_most_twice_with_read_alon
 #[ignore = "reads hundreds of partitions"]
 fn a_thousand_partitions_share_the_requests_that_check_their_rows() {
     let (cluster, directory) = (compacted(1000), tempfile::tempdir().unwrap());
-    let script = format!("topicfs cat -o cache_dir=$PWD/cache {} t/table", cluster.spec());
+    let script = format!("topicfs cat -o cache=on,cache_dir=$PWD/cache {} t/table", cluster.spec());
     assert_eq!(bash(directory.path(), &script).1.lines().count(), 13_000);
     cluster.with(|state| {
         state.round_trip = Duration::from_millis(40);

@@ -103,7 +103,7 @@ fn a_directory_with_some_partitions_is_told_how_many_the_topic_has() {
     );
     let script = "topicfs cat --key abc -o key_partitioner=murmur2,partitions=12 d t";
     let (code, output, said) = bash(directory.path(), script);
-    assert_eq!((code, partitions_in(&output)), (0, vec![3]), "{said}");
+    assert_eq!((code, partitions_in(&output)), (1, vec![3]), "{said}");
     assert!(said.contains("chooses among 12 "), "{said}");
 }
 

@@ -8,7 +8,7 @@ use kafka_protocol::records::Compression;
 
 use crate::common::batches::Plan;
 use crate::common::model::Numbers;
-use crate::common::mounted::{Mounted, delete_cache, wait_until};
+use crate::common::mounted::{Mounted, wait_until};
 use crate::common::reader::Reader;
 use crate::common::script::{bash, made_by};
 use crate::common::shown::ShownRecord;
@@ -32,9 +32,6 @@ pub(super) fn search(
     words: &str,
     key: &str,
 ) -> (i32, String, String) {
-    if directory.join("cache/clusters").exists() {
-        delete_cache(&directory.join("cache/clusters"));
-    }
     let words = words.replace("KEY", key).replace("$k", &cluster.spec());
     bash(directory, &format!("topicfs {words} -o cache_dir=$PWD/cache"))
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::Running;
 use super::second_key::{SEARCHES, append_unique, search, size};
-use crate::common::mounted::{Mounted, delete_cache};
+use crate::common::mounted::Mounted;
 use crate::common::script::bash;
 use crate::common::simulated::{SimulatedCluster, record};
 
@@ -108,7 +108,6 @@ fn a_second_scan_for_a_decoded_key_says_that_a_mount_keeps_an_index() {
     append_avro(&cluster, directory.path(), std::iter::once(1 << 40));
     let options = format!("{schemas},max_rate=1M,cache_dir={}/cache", directory.path().display());
     for words in &SEARCHES[..3] {
-        delete_cache(&directory.path().join("cache/clusters"));
         let words = words.replace("KEY", "8").replace("$k", &cluster.spec());
         let script = format!("exec topicfs {words} -o {options} > /dev/null");
         Running::without_terminal(&script).wait_for("use by-key/ in a mount");

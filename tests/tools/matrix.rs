@@ -52,7 +52,6 @@ pub const DIFFERENCES: &[(&str, Column, Note)] = &[
     ("wc", Column::Unmeasured, Note::LooksFirst),
     ("find -size", Column::Unmeasured, Note::LooksFirst),
     ("du -b", Column::Unmeasured, Note::LooksFirst),
-    ("stat", Column::Unmeasured, Note::LooksFirst),
     ("ls -l", Column::Unmeasured, Note::LooksFirst),
     ("head -n", Column::Follow, Note::Buffers),
     ("tail -n +1 -f", Column::Follow, Note::Buffers),
@@ -62,7 +61,6 @@ pub const DIFFERENCES: &[(&str, Column, Note)] = &[
     ("busybox sed", Column::Follow, Note::Buffers),
     ("uutils wc", Column::Unmeasured, Note::LooksFirst),
     ("uutils du -b", Column::Unmeasured, Note::LooksFirst),
-    ("uutils stat", Column::Unmeasured, Note::LooksFirst),
     ("uutils head", Column::Follow, Note::Buffers),
     ("uutils tail -f", Column::Follow, Note::Buffers),
 ];

@@ -138,7 +138,7 @@ fn check_views(tree: &Tree, archive: &Archive, settings: Settings, sound: &Sound
         keyed::check(&fs, name, &shown);
         shown
     };
-    let all = view("t/0", &mut numbers);
+    let all = view("t/0@uncommitted", &mut numbers);
     let committed = view("t/0@committed", &mut numbers);
     let offsets: HashSet<i64> = all.records.iter().map(|record| record.offset).collect();
     assert!(committed.records.iter().all(|record| offsets.contains(&record.offset)));

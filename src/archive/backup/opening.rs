@@ -77,7 +77,9 @@ impl OpenRun {
         let number = match view.run {
             Wanted::Newest => runs.last,
             Wanted::Number(number) => number,
-            Wanted::AsOf(time) => last_begun_by(&runs, time)?.unwrap_or(0),
+            Wanted::AsOf(time) => {
+                last_begun_by(&runs, time).map_err(|error| with_way_out(&runs, error))?.unwrap_or(0)
+            }
         };
         let remains =
             if is_stored(&runs, number)? { None } else { Some(remains_of_deleted(&runs, view.run)?) };

@@ -23,8 +23,8 @@ impl RunScope {
         if !self.is_limited() {
             return Ok(runs.numbers().collect());
         }
-        let before = self.since.map(|time| last_begun_by(runs, Timestamp(time.0.saturating_sub(1))));
-        let before = before.transpose()?.flatten();
+        let before = self.since.map(|time| last_readable_begun_by(runs, Timestamp(time.0.saturating_sub(1))));
+        let before = before.transpose()?.and_then(|(number, _)| number);
         let mut selected = Vec::from_iter(runs.kept.up_to(last).filter(|run| Some(*run) > before));
         selected.drain(..self.count.map_or(0, |count| selected.len().saturating_sub(count)));
         if selected.is_empty() {
@@ -36,8 +36,17 @@ impl RunScope {
     }
 }
 
-/// Returns the last kept run that began by a time.
+/// Returns the last kept run that began by a time. It fails if a corrupt run may be that one.
 pub(crate) fn last_begun_by(runs: &Runs, time: Timestamp) -> Result<Option<RunNumber>, LogError> {
+    let (number, unreadable) = last_readable_begun_by(runs, time)?;
+    unreadable.map_or(Ok(number), Err)
+}
+
+/// Also returns the error of a later run whose time is not known.
+fn last_readable_begun_by(
+    runs: &Runs,
+    time: Timestamp,
+) -> Result<(Option<RunNumber>, Option<LogError>), LogError> {
     let numbers: Vec<_> = runs.numbers().collect();
     let unordered = runs.newest.as_ref().and_then(|newest| newest.times.last_unordered_run);
     let is_surely_later = |number: RunNumber| {
@@ -45,22 +54,20 @@ pub(crate) fn last_begun_by(runs: &Runs, time: Timestamp) -> Result<Option<RunNu
     };
     let candidates = numbers.partition_point(|number| !is_surely_later(*number));
     let mut next_time = Timestamp(jiff::Timestamp::now().as_millisecond());
+    let mut unreadable = None;
     for run in runs.read(numbers[..candidates].iter().rev().copied()) {
-        let Ok(run) = or_damage(run)?.inspect_err(|damage| tracing::warn!("as_of skips a run: {damage}"))
-        else {
-            continue;
-        };
+        let Ok(run) = or_damage(run)?.map_err(|damage| unreadable = Some(damage)) else { continue };
         let own = run.times.own();
         // If the run before is also later than the run after, it is the one with the wrong clock.
         let is_behind = own < run.times.previous() && run.times.previous() <= next_time;
         match (own <= time, is_behind) {
-            (true, false) => return Ok(Some(run.number)),
+            (true, false) => return Ok((Some(run.number), unreadable)),
             (true, true) => tracing::warn!(
                 "as_of skips run {}, whose start time is before that of the previous run",
                 run.number
             ),
-            (false, _) => next_time = own,
+            (false, _) => (next_time, unreadable) = (own, None),
         }
     }
-    Ok(None)
+    Ok((None, unreadable))
 }

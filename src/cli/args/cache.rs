@@ -12,8 +12,8 @@ Examples:
   topicfs cache --clear
   topicfs cache -o cache_dir=/srv/cache --json
 
-Cached records are deleted when they have not been used for cache_age. With -o cache=off, a command or a mount leaves \
-nothing in the cache.";
+A command or a mount leaves sizes and indexes in the cache. With -o cache=on, its records stay too, until they have not \
+been used for cache_age.";
 
 #[derive(Debug, Args)]
 #[command(after_help = with_options(&["cache_dir", "cache_age", "unpack_limit", "cache_limit"], EXAMPLES))]

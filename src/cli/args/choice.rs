@@ -16,7 +16,7 @@ pub(crate) struct RangeArgs {
     /// Stop before this offset, time or group-NAME
     #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) to: Option<String>,
-    /// Leave out the records of aborted and open transactions (read_committed)
+    /// Leave out aborted and open transactions, as by default, whatever the option isolation says
     #[arg(long, help_heading = CHOOSING)]
     pub(crate) committed: bool,
 }

@@ -25,7 +25,7 @@ const MOUNT_EXAMPLES: &str = "\
 Examples:
   topicfs mount kafka://localhost:9092 /mnt/k
   topicfs mount /var/lib/kafka/data /mnt/k   # read-only, in the background
-  topicfs mount -o isolation=read_committed,up_to=high-watermark data-a,data-b /mnt/k
+  topicfs mount -o up_to=high-watermark data-a,data-b /mnt/k
   topicfs mount --config topicfs.yaml /etc/kafka/server.properties /mnt/k
   topicfs mount -f orders-0/00000000000000000000.log /mnt/k
 
@@ -35,7 +35,7 @@ const YAML_EXAMPLE: &str = "\
 A YAML file can also set options for single topics, and define formats with kcat's format strings. This file adds \
 `log.line`, `by-offset/12.line` and so on:
 
-  isolation: read_committed
+  up_to: high-watermark
   topics:
     'audit-*':
       timezone: Europe/Berlin
@@ -73,7 +73,7 @@ Examples:
   topicfs topics --sort size data 'app-*'   # disk usage, as with du, for a pattern
   topicfs topics --json data | jq -r 'select(.records > 1000) | .topic'   # only names
 
-RECORDS counts offsets, so it includes transaction markers and the records that compaction has removed. `-` means \
+RECORDS counts offsets; `<=` says that some of them are transaction markers, or records that compaction has removed. `-` means \
 unknown. To create a topic, run `topicfs append --create --partitions 3 SOURCE TOPIC < /dev/null`. To delete, purge or alter a topic, use kafka-topics, kafka-delete-records or kafka-configs. To rename a topic, copy it. To list ACLs, use kafka-acls.
 
 The exit status is 1 if no topic matches, or if a partition can't be read.";
@@ -101,7 +101,7 @@ Examples:
   topicfs cat data customers/table.jsonl           # the latest record of each key
   topicfs cat data orders/0/tail-10.jsonl          # the last ten
   topicfs cat -o timezone=local data orders/by-time/2026-11-27T10:00..12:00.txt
-  topicfs cat --committed --format jsonl data payments/0
+  topicfs cat --format jsonl data payments/0@uncommitted   # with aborted transactions
   topicfs cat --format arrow --decoded data shipments > shipments.arrows   # for SQL in DuckDB";
 
 pub(super) const HEAD_EXAMPLES: &str = "\

@@ -55,7 +55,9 @@ fn mount(sample: &Sample) -> anyhow::Result<Mounted> {
     let directory = sample.directory.clone();
     let signals = Signals::take(move || sample::remove(&directory))?;
     let source_name = sample.data.display().to_string();
-    let fs = open(&source_name, &Config::default())?;
+    let mut config = Config::default();
+    config.options.stops_at_faults = true;
+    let fs = open(&source_name, &config)?;
     let plan = MountPlan { path: mountpoint.path, source_name, allow_other: false, is_writable: false };
     Ok(signals.hold_during(|| mount::mount(fs, &plan))?)
 }

@@ -73,8 +73,11 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     if let Some(history) = fs.source.backup().filter(|run| run.is_history()) {
         report.lock().name_skipped_topics(history, &Pattern::parse_all(&request.names)?);
     }
-    if let Some(run) = fs.source.backup().filter(|_| hits == 0) {
-        report.lock().advise_history(run);
+    // With -q, one hit is the whole answer. The plan of a range says by itself whether that begins before the run.
+    let wants_all = !args.quiet && args.print.choice.range.from.is_none() && args.print.bookmark.is_none();
+    if let Some(run) = fs.source.backup().filter(|_| hits == 0 || wants_all) {
+        let lacks_topics = (hits == 0 || request.names.is_empty()) && run.lacks_older_topics();
+        report.lock().advise_history(run, lacks_topics);
     }
     if hits == 0 && !args.quiet && request.has_basic_alternative() {
         eprintln!(r"topicfs: `\|` matches the character `|`; as with `grep -E`, `a|b` matches either text");

@@ -12,6 +12,7 @@ use std::ops::Range;
 use super::printer::Printer;
 use super::request::Request;
 use super::session::Session;
+use crate::log::gap::{Cause, Gap};
 use crate::query::search::findings::{Entry, Findings, Role};
 use crate::reader::key_order::KeyOrder;
 use crate::reader::piece::{Piece, Progress, Turn};
@@ -80,7 +81,7 @@ pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> io::Result<(
         };
         let windows: Vec<_> = all.iter_mut().filter(is_due).filter_map(Backward::begin_window).collect();
         if windows.is_empty() {
-            warn_of_later_hits(session, all);
+            report_later_hits(session, all);
             return Ok(());
         }
         let Session { fs, request, .. } = *session;
@@ -117,19 +118,20 @@ impl Receiver<Findings> for Windows<'_, '_> {
 }
 
 /// A hit that was written during the search may have replaced an older one. Printing it now would break the order.
-fn warn_of_later_hits(session: &Session<'_>, all: Vec<Backward>) {
+fn report_later_hits(session: &Session<'_>, all: Vec<Backward>) {
     if session.request.args.quiet && session.printer.is_full() {
         return;
     }
     let windows = all.into_iter().filter_map(|one| one.whole.into_later_window()).collect();
     let mut first = FirstHit(None);
     let Ok(()) = rounds::read(&session.fs.opened, &session.request.search, windows, &mut first);
-    if let FirstHit(Some(topic)) = first {
-        tracing::warn!(
-            "{topic} is compacted, and matches that were written during the search may have replaced older ones. Repeat \
-             the search to see them"
-        );
-    }
+    let FirstHit(Some(topic)) = first else { return };
+    // "No match" and "the newest matches" are wrong now. A list of all matches is a consumer's, and a busy topic always outgrows it.
+    let is_wrong = !session.printer.has_hits() || session.printer.is_full();
+    let text = "the topic is compacted, and matches that were written during the search may have replaced older ones. Repeat \
+                the search to see them";
+    let gap = Gap::at(topic.as_ref(), if is_wrong { Cause::Deleted } else { Cause::Unexplained }, text);
+    session.report.lock().add_gap(None, &gap);
 }
 
 impl Receiver<Findings> for FirstHit {

@@ -34,7 +34,7 @@ impl Receiver<Findings> for Session<'_> {
         let is_complete = piece.is_last && piece.progress == Progress::Done;
         let next = if is_complete || !self.wants(lane) { NO_END } else { turn.offsets.end };
         self.report.lock().narrow(lane, next..NO_END);
-        if piece.progress == Progress::Failed && piece.snapshot.scope.fail_on_damage {
+        if piece.progress == Progress::Failed && piece.snapshot.scope.stops_at_faults() {
             self.stopped.insert(lane);
         }
         if !self.wants(lane) || is_complete && piece.offsets().end < NO_END {

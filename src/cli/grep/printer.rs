@@ -77,6 +77,10 @@ impl Printer {
         self.lanes.push(LaneOutput { name, ..LaneOutput::default() });
     }
 
+    pub(super) const fn has_hits(&self) -> bool {
+        self.hits > 0
+    }
+
     /// Whether no more hits are wanted, of any partition.
     pub(super) const fn is_full(&self) -> bool {
         self.hits >= self.most_in_all

@@ -22,6 +22,7 @@ use crate::threads::progress;
 use crate::units::Offset;
 use crate::units::printable::Printable;
 use crate::view::records::partition_view::PartitionView;
+use crate::view::scope::Scope;
 
 /// How long a signal waits for the report.
 pub(super) const LOCK_TIME: Duration = Duration::from_millis(500);
@@ -35,6 +36,8 @@ pub(super) struct Report {
     condition: Arc<Condition>,
     /// An outage of the registry is a miss all the same.
     ignores_missing_schemas: bool,
+    /// Judges the gaps that lie in no partition.
+    pub(super) scope: Scope,
     lanes: Vec<Coverage>,
     /// The numbers of messages, by topic or by place.
     counts: BTreeMap<String, usize>,
@@ -64,6 +67,7 @@ impl Report {
             parts: query.compared_parts(),
             condition: query.condition.clone(),
             ignores_missing_schemas,
+            scope: Scope::default(),
             lanes: Vec::new(),
             counts: BTreeMap::new(),
             messages: HashSet::new(),
@@ -93,7 +97,8 @@ impl Report {
 
     /// Names a gap of a partition, or of the source as a whole.
     pub(super) fn add_gap(&mut self, lane: Option<usize>, gap: &Gap) {
-        let is_miss = status::of_gap(Reading::Grep, gap) != 0;
+        let scope = lane.map_or(self.scope, |lane| self.lanes[lane].view.scope);
+        let is_miss = status::of_gap(Reading::Grep, scope, gap) != 0;
         self.is_complete &= !is_miss;
         if let Some((lane, offsets)) = lane.zip(gap.deleted_offsets()) {
             self.lanes[lane].has_missed = true;
@@ -142,10 +147,8 @@ impl Report {
     }
 
     /// Names the history of a backup, if it may have records that were not searched.
-    pub(super) fn advise_history(&mut self, run: &OpenRun) {
-        if run.lacks_older_topics()
-            || self.lanes.iter().any(|lane| run.lacks_older_records(&lane.view.partition.name))
-        {
+    pub(super) fn advise_history(&mut self, run: &OpenRun, lacks_topics: bool) {
+        if lacks_topics || self.lanes.iter().any(|lane| run.lacks_older_records(&lane.view.partition.name)) {
             self.say("history".to_owned(), run.history_advice().to_string());
         }
     }

@@ -17,6 +17,7 @@ use crate::log::gap::Gap;
 use crate::opened::{key_partitions, topic_gaps};
 use crate::query::search::findings::{Findings, Output, Search};
 use crate::reader::bounds::Bounds;
+use crate::reader::late_ends;
 use crate::reader::names::Names;
 use crate::reader::piece::{Piece, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
@@ -77,6 +78,10 @@ impl<'a> Session<'a> {
         report: &'a Mutex<Report>,
     ) -> anyhow::Result<Self> {
         let names = Names::new(&fs.opened, &request.names)?;
+        // A search of a whole disk means the partitions that are on it.
+        let scope = fs.of_topic("").scope();
+        report.lock().scope =
+            if request.names.iter().all(|name| name == "*") { scope.salvaged() } else { scope };
         names.gaps(&fs.opened).iter().for_each(|gap| report.lock().add_gap(None, gap));
         let printer = Printer::new(request.args, &request.search);
         let print = &request.args.print;
@@ -109,7 +114,7 @@ impl<'a> Session<'a> {
         for (lane, plan) in (first_lane..).zip(self.plan(wanted)?) {
             let mut report = self.report.lock();
             let Ok(plan) = plan.inspect_err(|gap| report.add_gap(Some(lane), gap)) else { continue };
-            report.plan(lane, plan.offsets.clone());
+            report.plan(lane, plan.searched());
             plan.gaps.iter().for_each(|gap| report.add_gap(Some(lane), gap));
             let piece = if self.request.args.follow {
                 Some(plan.into_endless_piece(lane))
@@ -126,6 +131,9 @@ impl<'a> Session<'a> {
     fn plan(&mut self, wanted: Vec<Wanted>) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
         let Some(bookmark) = self.bookmark.as_mut().filter(|_| !wanted.is_empty()) else {
             let mut plans = plan::plan(&self.fs.opened, &wanted);
+            if self.request.args.newest_first {
+                late_ends::fix_ends(&self.fs.opened, plans.iter_mut().flatten());
+            }
             // The neighbours of a hit have other keys.
             let Search { query, context, .. } = &self.request.search;
             if let Some(key) = query.condition.key().filter(|_| *context == [0, 0]) {
@@ -163,8 +171,7 @@ impl<'a> Session<'a> {
             self.printer.add_lane(report::name(&view.partition));
             wanted.push(Wanted {
                 from: from.filter(|_| !is_later),
-                to,
-                ..Wanted::all(view, options.isolation)
+                ..Wanted::between(view, options.isolation, [from, to])
             });
         }
         Ok(wanted)

@@ -20,7 +20,7 @@ use std::process::ExitCode;
 use super::args::GroupsArgs;
 use super::messages::{counted, result_bytes};
 use super::mount::open_named;
-use super::status::FOUND_WRONG;
+use super::status::{FOUND_WRONG, after_reading};
 use crate::catalog::coordinators::groups::GroupType;
 use crate::catalog::coordinators::next_records::NextRecords;
 use crate::fs::coordinators::answers::Depth;
@@ -63,7 +63,7 @@ pub(crate) fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
         _ => groups.groups.iter().for_each(|lag| print_table(&fs, args, lag)),
     }
     print_gaps(&fs, args, &groups);
-    Ok(ExitCode::SUCCESS)
+    Ok(after_reading(&fs, ExitCode::SUCCESS))
 }
 
 /// As in Kafka's tools, a group without members is named on standard error.

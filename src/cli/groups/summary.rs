@@ -25,8 +25,6 @@ use crate::view::reports::coordinators::lag::GroupLag;
 use crate::view::reports::coordinators::standing::GroupStanding;
 use crate::write::append::now;
 
-/// Moves the cursor home and clears the terminal.
-const CLEAR: &str = "\x1b[H\x1b[2J";
 /// The lines of a terminal that are left for the time and for messages.
 const SPARE_LINES: usize = 7;
 /// The most causes of unknown partitions that are named.
@@ -75,8 +73,11 @@ pub(super) fn watch(fs: &Fs, args: &GroupsArgs, first: GroupsNow) -> anyhow::Res
 /// Prints the heading of a renewed summary. Returns how many groups fit below it.
 fn begin_screen(args: &GroupsArgs) -> usize {
     let is_terminal = io::stdout().is_terminal() && !args.json;
+    if is_terminal {
+        output::clear_screen();
+    }
     if !args.json {
-        result_bytes(format!("{}{}\n", if is_terminal { CLEAR } else { "\n" }, cell(iso(now().0))));
+        result_bytes(format!("{}{}\n", if is_terminal { "" } else { "\n" }, cell(iso(now().0))));
     }
     let height = rustix::termios::tcgetwinsize(io::stdout()).ok().map(|size| usize::from(size.ws_row));
     height

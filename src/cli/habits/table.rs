@@ -112,6 +112,7 @@ pub(super) const HABITS: &[Habit] = &[
     (READ, "-G -g --group", ANY, Flags("--from group-$0")),
     (READ, "--read-committed", NO_VALUE, Flags("--committed")),
     (READ, "--isolation-level", "read_committed|ReadCommitted", Flags("--committed")),
+    (READ, "--isolation-level", "read_uncommitted|ReadUncommitted", Flags("-o isolation=read_uncommitted")),
     (PRINT, "--filter-key --filter-value --filter-header --filter --grep", NO_VALUE, Advice("`topicfs grep PATTERN SOURCE TOPIC` searches, and --key and --where filter")),
     (PRINT, "-f --format", "(.*)%v(.*)", Flags("--format ${1}%s${2}")),
     (PRINT, "-f", ".*%.*", Flags("--format $0")),

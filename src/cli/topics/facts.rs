@@ -1,6 +1,7 @@
 //! Collects the values of topics and their partitions, without reading records of a cluster. An unknown value is `None`.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -10,6 +11,7 @@ use crate::client::{BrokerId, Cluster, Metadata};
 use crate::fs::mounted::Fs;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::live::Detail;
+use crate::log::transactions::has_markers;
 use crate::opened::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
 use crate::opened::options::topic_options::TopicChoices;
 use crate::units::{Offset, PartitionId};
@@ -17,6 +19,9 @@ use crate::view::reports::configs::ConfigSource;
 use crate::view::reports::overview::PartitionRow;
 
 const CONFIGS: [&str; 3] = [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES];
+
+/// A mark on a count is not worth a long wait for a broker that is down.
+const MARKERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The values of [`CONFIGS`] that are known, by name.
 type Configs = HashMap<String, String>;
@@ -55,9 +60,9 @@ pub(super) struct PartitionFacts {
     pub(super) replication: Option<Replication>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) unreadable: Option<String>,
-    /// Whether a checkpoint on the disk shows that the cleaner has worked on it.
+    /// Whether some offsets are known to have no record, since the cleaner has worked on the log or it has transaction markers.
     #[serde(skip)]
-    pub(super) is_cleaned: bool,
+    pub(super) is_sparse: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -67,6 +72,12 @@ pub(super) struct Replication {
     pub(super) in_sync: Vec<BrokerId>,
 }
 
+impl TopicFacts {
+    pub(super) fn is_compacted(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.contains("compact"))
+    }
+}
+
 /// Returns the values of these topics, in their order. Leftovers such as `0.delete` don't count.
 pub(super) fn of_topics(fs: &Fs, tree: &Tree, names: &[&str]) -> Vec<TopicFacts> {
     // Without this, the offsets of the last partitions would expire before their turn, and be requested again.
@@ -74,18 +85,19 @@ pub(super) fn of_topics(fs: &Fs, tree: &Tree, names: &[&str]) -> Vec<TopicFacts>
     let brokers = fs.source.brokers();
     let metadata = brokers.map(Cluster::last_metadata);
     let all = names.iter().flat_map(|name| tree.numbered(name)).map(|partition| &**partition);
-    look_at_all(
-        all.filter(|one| !is_offline(replication(metadata.as_deref(), one).as_ref())),
-        Detail::Summary,
-    );
-    let partitions: Vec<Vec<_>> = names
-        .iter()
-        .map(|name| {
-            tree.numbered(name)
-                .map(|one| of_partition(fs, one, replication(metadata.as_deref(), one)))
-                .collect()
-        })
-        .collect();
+    let online =
+        Vec::from_iter(all.filter(|one| !is_offline(replication(metadata.as_deref(), one).as_ref())));
+    look_at_all(online.iter().copied(), Detail::Summary);
+    let online = Vec::from_iter(online.iter().map(|one| &one.name));
+    let with_markers = brokers
+        .map(|cluster| cluster.with_timeout(MARKERS_TIMEOUT).with_markers(&online))
+        .unwrap_or_default();
+    let facts_of = |one: &Partition| {
+        let facts = of_partition(fs, one, replication(metadata.as_deref(), one));
+        PartitionFacts { is_sparse: facts.is_sparse || with_markers.contains(&one.name), ..facts }
+    };
+    let partitions: Vec<Vec<_>> =
+        names.iter().map(|name| tree.numbered(name).map(|one| facts_of(one)).collect()).collect();
     let mut configs = match brokers {
         Some(cluster) if !names.is_empty() => {
             let configs = cluster.some_configs(names, &CONFIGS);
@@ -157,7 +169,8 @@ fn of_partition(fs: &Fs, partition: &Partition, replication: Option<Replication>
             .unreadable
             .or((records.is_none() && replication.is_some()).then(|| silence.to_owned())),
         replication,
-        is_cleaned: row.start_offset.is_some_and(|start| partition.cleaned_below() > Some(Offset(start))),
+        is_sparse: row.start_offset.is_some_and(|start| partition.cleaned_below() > Some(Offset(start)))
+            || records > Some(0) && has_markers(partition),
     }
 }
 

@@ -100,11 +100,13 @@ fn report_gaps(fs: &Fs, topics: &[TopicFacts]) -> u8 {
     let mut named = HashSet::new();
     let mut all = Vec::new();
     for (topic, gaps) in std::iter::once(of_source).chain(of_topics) {
-        let command = Reading::Topics(fs.of_topic(topic).scope());
+        let scope = fs.of_topic(topic).scope();
         let new = gaps.into_iter().filter(|gap| named.insert(gap.to_string()));
-        all.extend(new.map(|gap| (status::of_gap(command, &gap), gap)));
+        all.extend(new.map(|gap| (status::of_gap(Reading::Topics, scope, &gap), gap)));
     }
-    all.sort_by_key(|(status, gap)| Reverse((*status, gap.is_fault(), gap.cause() == Cause::OtherReplica)));
+    all.sort_by_key(|(status, gap)| {
+        Reverse((*status, gap.is_fault() && !gap.is_of_request(), gap.cause() == Cause::OtherReplica))
+    });
     all.iter().take(MAX_GAPS).for_each(|(_, gap)| eprintln!("topicfs: {gap}"));
     if all.len() > MAX_GAPS {
         eprintln!("topicfs: {} not shown", counted(all.len() - MAX_GAPS, "more message"));
@@ -121,11 +123,7 @@ fn describe(fs: &Fs, topic: &TopicFacts, args: &TopicsArgs) -> anyhow::Result<()
         return bars.map(drop);
     }
     // The tables come first, since the histogram may have to read a whole log on disk.
-    result_bytes(format!(
-        "{}\n{}",
-        tables::topics(std::slice::from_ref(topic)),
-        tables::partitions(&topic.by_partition)
-    ));
+    result_bytes(format!("{}\n{}", tables::topics(std::slice::from_ref(topic)), tables::partitions(topic)));
     let bars = histogram::of(fs, topic)?;
     if !bars.is_empty() {
         result_bytes(format!("\n{}", tables::histogram(&bars, &fs.of_topic(&topic.topic).options.timezone)));

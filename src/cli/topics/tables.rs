@@ -15,9 +15,7 @@ const MAX_NAMED: usize = 5;
 
 pub(super) fn topics(topics: &[TopicFacts]) -> String {
     let row = |topic: &TopicFacts| {
-        let is_compacted = topic.policy.as_ref().is_some_and(|policy| policy.contains("compact"))
-            || topic.by_partition.iter().any(|one| one.is_cleaned);
-        let at_most = |records| format!("{}{records}", if is_compacted && records > 0 { "<=" } else { "" });
+        let is_sparse = topic.is_compacted() || topic.by_partition.iter().any(|one| one.is_sparse);
         let notes = [("offline", &topic.offline), ("under-replicated", &topic.under_replicated)];
         let mut notes: Vec<_> =
             notes.into_iter().filter_map(|(state, partitions)| note(state, partitions.as_ref()?)).collect();
@@ -28,7 +26,7 @@ pub(super) fn topics(topics: &[TopicFacts]) -> String {
         vec![
             topic.topic.clone(),
             topic.partitions.to_string(),
-            cell(topic.records.map(at_most)),
+            records(topic.records, is_sparse),
             cell(topic.bytes.map(human)),
             age(topic.newest_timestamp),
             cell(topic.policy.as_ref()),
@@ -42,19 +40,20 @@ pub(super) fn topics(topics: &[TopicFacts]) -> String {
     )
 }
 
-pub(super) fn partitions(partitions: &[PartitionFacts]) -> String {
+pub(super) fn partitions(topic: &TopicFacts) -> String {
     const HEADER: [&str; 9] =
         ["PARTITION", "START", "END", "RECORDS", "SIZE", "AGE", "LEADER", "REPLICAS", "IN-SYNC"];
     let row = |one: &PartitionFacts| {
         let mut cells = vec![one.partition.to_string()];
-        cells.extend([one.start_offset, one.end_offset, one.records].map(cell));
+        cells.extend([one.start_offset, one.end_offset].map(cell));
+        cells.push(records(one.records, topic.is_compacted() || one.is_sparse));
         cells.extend([cell(one.bytes.map(human)), age(one.newest_timestamp)]);
         if let Some(replication) = &one.replication {
             cells.extend([cell(replication.leader), list(&replication.replicas), list(&replication.in_sync)]);
         }
         cells
     };
-    let rows: Vec<_> = partitions.iter().map(row).collect();
+    let rows: Vec<_> = topic.by_partition.iter().map(row).collect();
     table(&HEADER[..rows.iter().map(Vec::len).max().unwrap_or(1)], rows.into_iter())
 }
 
@@ -76,6 +75,11 @@ pub(super) fn histogram(bars: &[Bar], zone: &TimeZone) -> String {
         ]
     };
     table(&["FROM", "RECORDS"], bars.iter().map(row))
+}
+
+/// Marks a count of offsets that is only an upper bound of the records.
+fn records(offsets: Option<i64>, is_sparse: bool) -> String {
+    cell(offsets.map(|count| format!("{}{count}", if is_sparse && count > 0 { "<=" } else { "" })))
 }
 
 fn age(timestamp: Option<i64>) -> String {

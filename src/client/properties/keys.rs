@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::file::{self, Values};
 use super::spring_profiles::ACTIVE;
-use super::{jaas, references};
+use super::{jaas, known, references};
 use crate::client::options::ClientOptions;
 use crate::client::settings::SettingsError;
 use crate::net::secret::SecretFile;
@@ -63,6 +63,7 @@ impl<'a> Keys<'a> {
 
     /// Finds the first of these JAAS options that is set, or else the first of these keys. Empty keys are not set.
     pub(super) fn find_with(&self, options: &[&'static str], keys: &[&'static str]) -> Option<Found<'_>> {
+        debug_assert!(keys.iter().all(|key| known::is_known(key)), "-X would refuse one of {keys:?}");
         self.asked.borrow_mut().extend(keys);
         let directory = &self.file.directory;
         let option =

@@ -10,6 +10,7 @@
 //! | `references` | `${env:NAME}` and the other config providers |
 //! | `jaas` | the options of a login module |
 //! | `keys` | looks a setting up in the command line, the login module and the file |
+//! | `known` | the keys that `-X` accepts |
 //! | `tls`, `sasl`, `oauth`, `kerberos`, `registry` | the settings of each subject |
 //!
 //! Such a file may come from somebody else. So it never starts a program: only the user's own options can do that.
@@ -18,6 +19,7 @@ mod file;
 mod jaas;
 mod kerberos;
 mod keys;
+mod known;
 mod oauth;
 mod references;
 mod registry;
@@ -77,11 +79,9 @@ impl Settings {
         settings.route = options.route.clone();
         // The keys of a registry are read when the source is opened.
         for key in
-            keys.unused().filter(|key| !registry::PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
+            keys.unused().filter(|key| !known::REGISTRY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
         {
-            tracing::warn!(
-                "-X {key} has no effect: topicfs doesn't know this key, or the other settings don't need it"
-            );
+            tracing::warn!("-X {key} has no effect, since topicfs doesn't need it with the other settings");
         }
         Ok(settings)
     }
@@ -91,7 +91,7 @@ impl ClientOptions {
     /// Adds a `KEY=VALUE`.
     ///
     /// # Errors
-    /// If the text has another form, or contains a secret. The message doesn't quote the value.
+    /// If the text has another form or an unknown key, or contains a secret. The message doesn't quote the value.
     pub(crate) fn add_property(&mut self, text: &str) -> Result<(), String> {
         let is_key =
             |key: &str| key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
@@ -100,6 +100,9 @@ impl ClientOptions {
             .filter(|(key, _)| !key.is_empty() && is_key(key))
             .ok_or("expected KEY=VALUE, such as client.id=me")?;
         references::check_no_secret(key, value)?;
+        if !known::is_known(key) {
+            return Err(format!("{key} is no client property that topicfs knows"));
+        }
         self.properties.push((key.to_owned(), value.to_owned()));
         Ok(())
     }
@@ -119,12 +122,13 @@ fn max_request_bytes(keys: &Keys<'_>) -> Result<Option<usize>, SettingsError> {
     found.value.parse().map(Some).map_err(|_| value(found.key, "expected a number of bytes"))
 }
 
-fn reads_committed(keys: &Keys<'_>) -> Result<bool, SettingsError> {
+fn reads_committed(keys: &Keys<'_>) -> Result<Option<bool>, SettingsError> {
     const KEY: &str = "isolation.level";
     // Spring also writes `read-committed`.
     match keys.get(KEY).map(|level| level.to_ascii_lowercase().replace('-', "_")).as_deref() {
-        None | Some("read_uncommitted") => Ok(false),
-        Some("read_committed") => Ok(true),
+        None => Ok(None),
+        Some("read_uncommitted") => Ok(Some(false)),
+        Some("read_committed") => Ok(Some(true)),
         Some(_) => Err(value(KEY, "expected read_committed or read_uncommitted")),
     }
 }

@@ -26,20 +26,6 @@ const APICURIO_URL: &str = "apicurio.registry.url";
 const USE_ID: &str = "apicurio.registry.use-id";
 const ID_HANDLER: &str = "apicurio.registry.id-handler";
 const AS_CONFLUENT: &str = "apicurio.registry.as-confluent";
-/// The beginnings of all keys that are read here.
-pub(super) const PREFIXES: [&str; 11] = [
-    "schema.registry.",
-    "basic.auth.",
-    "bearer.auth.",
-    APICURIO_URL,
-    USE_ID,
-    ID_HANDLER,
-    AS_CONFLUENT,
-    "apicurio.auth.",
-    "apicurio.registry.auth.",
-    "apicurio.registry.tls.",
-    "apicurio.registry.request.ssl.",
-];
 
 /// Returns a value of the login, by its name in Apicurio 3 or 2.
 macro_rules! apicurio_auth {

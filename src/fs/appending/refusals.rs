@@ -60,20 +60,27 @@ struct RefusalList {
 }
 
 impl Refusals {
-    /// Reports in the mount's log and in `.topicfs/problems` why a record isn't appended.
+    /// Reports in the mount's log and in `.topicfs/problems` why a record isn't appended. Only the latter quotes the line, since the
+    /// log may be syslog.
     pub(super) fn report(&self, writer: &LineWriter, error: &WriteError) {
-        let text = match writer.records() {
-            _ if matches!(error, WriteError::Partly { .. } | WriteError::Ended) => error.to_string(),
-            0 => error.to_string(),
-            1 => format!("{error}. 1 earlier record of the same file was appended"),
-            records => format!("{error}. {records} earlier records of the same file were appended"),
+        let earlier = match writer.records() {
+            _ if matches!(error, WriteError::Partly { .. } | WriteError::Ended) => String::new(),
+            0 => String::new(),
+            1 => ". 1 earlier record of the same file was appended".to_owned(),
+            records => format!(". {records} earlier records of the same file were appended"),
         };
-        self.add(writer.sink().path(), &text);
+        let partition = writer.sink().path();
+        tracing::warn!(partition = %partition.display(), "not appended: {}{earlier}", error.without_quotes());
+        self.remember(partition, &format!("{error}{earlier}"));
     }
 
-    /// Like [`Self::report`], with a text as the cause.
+    /// Like [`Self::report`], with a text as the cause. It must not quote a record.
     pub(super) fn add(&self, partition: &Path, cause: &str) {
         tracing::warn!(partition = %partition.display(), "not appended: {cause}");
+        self.remember(partition, cause);
+    }
+
+    fn remember(&self, partition: &Path, cause: &str) {
         let RefusalList { recent, count, .. } = &mut *self.0.lock();
         *count += 1;
         if recent.len() == KEPT_REFUSALS {

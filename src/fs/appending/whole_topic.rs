@@ -56,7 +56,7 @@ pub(crate) fn line_options(all: &Options, topic: &str, configs: &TopicConfigs) -
     let csv = CsvOptions {
         timezone: options.timezone,
         encodings: Encodings { key: options.key, value: options.value },
-        formulas_as_text: options.csv_formulas_as_text,
+        guard: options.csv_guard,
     };
     LineOptions {
         topic: topic.to_owned(),

@@ -3,7 +3,7 @@
 //! | file or directory | name | attributes | bytes | reason |
 //! |---|---|---|---|---|
 //! | ranges, periods, sealed segments, keys' histories, built-in texts | 100 ms | an hour | in the page cache, shared by all readers | they never change: after a truncation or compaction the file has another inode |
-//! | the same with `on_damage=error` | 100 ms | an hour | not cached | a read ends before damage, which the page cache would take for the end of the file |
+//! | the same in a partition with a fault | 100 ms | an hour | not cached | a read ends before damage, which the page cache would take for the end of the file |
 //! | the same while the size isn't known | 100 ms | not cached | not cached | the kernel reads no further than the size that it knows |
 //! | one record | 100 ms | an hour | not cached | it never changes either, and is usually read once |
 //! | `log`, `tail`, the active segment, dumps and source files | 100 ms | not cached | not cached | they grow: `tail -f` looks at the size, and the rest of a half full page would be read as zeros |

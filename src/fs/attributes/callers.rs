@@ -37,7 +37,7 @@ pub(in crate::fs) enum SizeNeed {
 impl SizeNeed {
     pub(in crate::fs) fn of(caller: &Caller) -> Self {
         let Some(name) = name_of(caller) else { return Self::ExactWhenOpen };
-        if !matches!(name, "busybox" | "toybox" | "coreutils" | "head" | "wc" | "rg") {
+        if !matches!(name, "busybox" | "toybox" | "coreutils" | "head" | "wc" | "rg" | "stat") {
             return Self::of_command(name, &[]);
         }
         let words = caller.words().unwrap_or_default();
@@ -54,6 +54,7 @@ impl SizeNeed {
         match name {
             "head" if counts_from_the_end(arguments) => Self::ExactWhenOpen,
             "wc" if arguments.iter().any(|word| counts_bytes(word)) => Self::Exact,
+            "stat" if arguments.iter().any(|word| prints_size(word)) => Self::Exact,
             "cat" | "head" | "wc" | "grep" | "jq" | "awk" | "gawk" | "mawk" | "sed" | "cut" => Self::Streams,
             "bat" | "batcat" => Self::Streams,
             "rg" if arguments.iter().any(|word| word.starts_with("--max-filesize")) => Self::ExactWhenOpen,
@@ -75,6 +76,11 @@ impl SizeNeed {
 /// Returns the name by which the program is recognised. `None` if the mount can't see it.
 pub(in crate::fs) fn name_of(caller: &Caller) -> Option<&str> {
     caller.name().map(usual_name)
+}
+
+/// Whether the caller shows the names of a directory to a person. Other programs may read each name that they find.
+pub(in crate::fs) fn shows_names(caller: &Caller) -> bool {
+    matches!(name_of(caller), Some("ls" | "tree" | "eza" | "lsd"))
 }
 
 /// Removes the prefix under which Ubuntu installs GNU's programs: `gnutail` is `tail`.
@@ -111,4 +117,10 @@ fn counts_from_the_end(arguments: &[&str]) -> bool {
 /// Whether this option of `wc` asks for bytes, which `wc` takes from the size.
 fn counts_bytes(word: &str) -> bool {
     word.starts_with("--b") || word.starts_with('-') && word.contains('c')
+}
+
+/// Whether this format of `stat` has `%s`, perhaps with a width. Scripts compute with that number.
+fn prints_size(word: &str) -> bool {
+    let is_flag = |letter: char| letter.is_ascii_digit() || "-+' #".contains(letter);
+    word.split('%').skip(1).any(|field| field.trim_start_matches(is_flag).starts_with('s'))
 }

@@ -7,6 +7,7 @@
 //! - With a buffer, the last read passes the estimate. Closing the file fails.
 //! - If the command line has the estimate, the read that reaches it fails. That estimate may have gone to another process, as in
 //!   `head -c $(stat -c %s log) log`.
+//! - The reads of `sendfile` come from the page cache, and don't show where the program stops. They fail near a low estimate.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
@@ -40,7 +41,7 @@ struct FileEstimates {
 }
 
 /// An open file of a program that has had estimates of its size.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::fs) struct OpenCopy {
     directory: String,
     estimates: Vec<u64>,
@@ -137,6 +138,18 @@ impl OpenCopy {
         };
         self.requested_len = requested_len;
         Ok(())
+    }
+
+    /// Fails if an estimate before `position` is too low. `has_byte` tells whether the file has a byte at a position.
+    pub(in crate::fs) fn check_estimates_before(
+        &self,
+        position: u64,
+        has_byte: impl FnOnce(u64) -> Result<bool, FsError>,
+    ) -> Result<(), FsError> {
+        match self.estimates.iter().copied().chain(self.limit).min() {
+            Some(estimate) if estimate < position && has_byte(estimate)? => Err(self.error(estimate)),
+            _ => Ok(()),
+        }
     }
 
     /// Fails if the program has stopped with the read that reached an estimate.

@@ -1,5 +1,7 @@
 //! Answers `stat` with the size that its caller needs: an estimate at once, or the exact size after measuring the file.
 
+use std::sync::Arc;
+
 use crate::caller::Caller;
 use crate::fs::attributes::caching::Validity;
 use crate::fs::attributes::callers::{Purpose, SizeNeed, has_no_input_file};
@@ -13,7 +15,7 @@ use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::log_ends::program::is_named_tail;
 use crate::fs::mounted::Fs;
-use crate::fs::names::node::{Item, Node, RecordsKind};
+use crate::fs::names::node::{ControlFile, Item, Node, RecordsKind};
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::{current, unreadable};
 use crate::fs::open_files::handles::{Content, Handle};
@@ -46,7 +48,7 @@ pub(crate) fn stat_or_last(fs: &Fs, stat: &Stat<'_>) -> Result<Attributes, FsErr
     }
 }
 
-/// `tar` never opens an empty file, so the size is all that it learns of a partition that has lost its records.
+/// `tar` never opens an empty file, so nothing else would name the loss of all records to a user who skips faults.
 fn check_if_empty(
     fs: &Fs,
     call: &Call<'_>,
@@ -116,7 +118,12 @@ fn need_of(fs: &Fs, stat: &Stat<'_>, is_open: bool) -> SizeNeed {
     let is_own =
         |handle: &Handle| handle.ino == stat.ino && handle.opener.is_watched_in(stat.caller.thread());
     let has_open = || fs.open_files.handles.first(is_own).is_some();
+    let is_report = |node: Arc<Node>| {
+        matches!(*node, Node::Of(_, Item::Problems) | Node::ControlFile(ControlFile::Problems))
+    };
     match SizeNeed::of(stat.caller) {
+        // `[ -s problems ]` asks whether there are any.
+        SizeNeed::Checks if fs.names.inodes.get(stat.ino).is_ok_and(is_report) => SizeNeed::Exact,
         SizeNeed::ExactOrNone if has_open() => SizeNeed::ExactOrNone,
         _ if stat.purpose == Purpose::SeekFromEnd => SizeNeed::Exact,
         // With `less < log`, a shell has opened the file.

@@ -10,6 +10,7 @@ use crate::fs::attributes::profiles::Sampling;
 use crate::fs::call::Call;
 use crate::fs::content::opening;
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::log_ends::program::is_named_tail;
 use crate::fs::metrics::requests::{Requests, WaitsFor};
 use crate::fs::mounted::Fs;
@@ -62,7 +63,8 @@ impl SizeRequest<'_> {
             _ => self.download(&content, &report)?,
         }
         // This adds the records that came meanwhile, or meets the error at which the measurement has ended.
-        Ok(retry_if_overtaken(|| content.size(Effort::All))?)
+        let size = retry_if_overtaken(|| content.size(Effort::All))?;
+        Ok(size.map(|size| gaps::shown_size(&call.anew(), node, &content, size)))
     }
 
     /// Returns a function that reports the progress. The wait is listed from its first call until it is dropped.

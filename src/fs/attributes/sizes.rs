@@ -29,6 +29,7 @@ use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::{ReadMode, grows};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::open_files::handles::{Content, Handle, Read};
 use crate::view::caches::reply_bytes::ReplyBytes;
@@ -312,7 +313,8 @@ impl ReportedSizes {
 
     /// This ignores errors, since the program's own read reports them.
     fn first_size(&self, call: &Call<'_>, handle: &Handle) -> FirstSize {
-        let known = handle.content.size(Effort::Bytes(CHEAP_BYTES)).ok().flatten();
+        let size = handle.content.size(Effort::Bytes(CHEAP_BYTES)).ok().flatten();
+        let known = size.map(|size| gaps::shown_size(call, &handle.node, &handle.content, size));
         let answered = self.files.lock().get(&handle.ino).map_or(0, |file| file.answered);
         let larger = known.filter(|size| *size > answered);
         let last = larger.and_then(|size| handle.content.read(call, size - 1, 1).ok());
@@ -332,6 +334,7 @@ impl ReportedSizes {
         at: u64,
         len: usize,
     ) -> Result<Read, FsError> {
+        self.check_estimates(file, at.saturating_add(len as u64))?;
         self.raise_size_before(file, at, len)?;
         let mut read = (file.read)(at, len, file.caller)?;
         if let (Read::Bytes(bytes), Some(before)) = (&read, at.checked_sub(1))
@@ -349,6 +352,22 @@ impl ReportedSizes {
             more.iter().for_each(|piece| bytes.own().extend_from_slice(piece));
         }
         Ok(read)
+    }
+
+    /// Fails a copy that may stop at a low estimate. That has to happen early, since `sendfile` hides an error behind copied bytes.
+    fn check_estimates(&self, file: &Copied<'_>, read_end: u64) -> Result<(), FsError> {
+        let opener = &file.handle.opener;
+        let has_exact_size =
+            |open: &mut OpenFile| open.exact.keys().any(|thread| opener.thread.is_same_process(*thread));
+        match opener.copy.get() {
+            Some(copy) if self.with_open(file.handle.ino, has_exact_size) != Some(true) => {
+                let copy = copy.lock().clone();
+                copy.check_estimates_before(read_end.saturating_add(STEP), |at| {
+                    Ok(file.byte_at(at)?.is_some())
+                })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Raises the size that the kernel assumes, before a read through its page cache gets there.

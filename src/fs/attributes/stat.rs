@@ -11,6 +11,7 @@ use crate::fs::call::Call;
 use crate::fs::content::{overview, texts};
 use crate::fs::coordinators::answers;
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::by_time::no_later;
 use crate::fs::names::node::{AllItem, AllKind, ControlFile, Item, Node, Number, PartitionKey};
@@ -78,7 +79,7 @@ fn attributes_once(
         | Node::OfAll(_, AllItem::Records(_)) => {
             let file =
                 fs.contents.shared_file(call, &fs.open_files.handles, node)?.ok_or(FsError::NotFound)?;
-            attributes.set_size(file.size(effort)?);
+            attributes.set_size(file.size(effort)?.map(|size| gaps::shown_size(call, node, &file, size)));
             if !grows(node) {
                 attributes.set_final();
             }
@@ -175,15 +176,17 @@ fn is_made_from_bucket(call: &Call<'_>, node: &Node) -> Result<bool, FsError> {
 pub(crate) fn read_mode(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node, content: &Content) -> ReadMode {
     match content {
         Content::Follow(_) => ReadMode::Stream,
-        // Files that grow are never cached, so they aren't measured here. Nor are files whose reads end early at damage,
-        // which the page cache would take for the end.
+        // Files that grow are never cached, so they aren't measured here.
         Content::RecordFile(..) | Content::Filtered(_) | Content::Merged(_) | Content::KeyHistory(_)
-            if !grows(node)
-                && !node.topic().is_some_and(|topic| call.of_topic(topic).scope().fail_on_damage) =>
+            if !grows(node) =>
         {
             let attributes = attributes(fs, call, ino, node, Effort::Bytes(CHEAP_BYTES));
             let is_final = attributes.is_ok_and(|attributes| attributes.lasting == Validity::Final);
-            if is_final { ReadMode::Cached } else { ReadMode::Direct }
+            if is_final && !gaps::may_end_early(call, node, content) {
+                ReadMode::Cached
+            } else {
+                ReadMode::Direct
+            }
         }
         Content::Bytes(_) if is_fixed(node) => ReadMode::Cached,
         Content::Source(file) if passes_through(call, file) => ReadMode::Source,
@@ -204,15 +207,19 @@ fn passes_through(call: &Call<'_>, file: &SourceFile) -> bool {
 /// the time of its partition.
 fn written(call: &Call<'_>, node: &Node) -> Result<Option<SystemTime>, FsError> {
     const END: Offset = Offset(i64::MAX);
+    let of_log = |key: &PartitionKey, end| {
+        let time = written_below(call, key, end)?;
+        Ok::<_, FsError>(if grows(node) { call.view(key)?.partition.grown_at(time) } else { time })
+    };
     Ok(Some(match node {
-        Node::Of(key, Item::Records(records)) => written_below(call, key, records.end.unwrap_or(END))?,
+        Node::Of(key, Item::Records(records)) => of_log(key, records.end.unwrap_or(END))?,
         Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => {
             no_later(written_below(call, key, timed.end)?, timed.period)
         }
         Node::Of(key, Item::Dump(dump)) => source_time(&source_files::path_of(call, key, &dump.name)?),
         Node::OfAll(key, AllItem::Records(records)) => {
             call.look_at_topic(&key.topic);
-            let later = |latest: SystemTime, key| written_below(call, &key, END).map(|time| latest.max(time));
+            let later = |latest: SystemTime, key| of_log(&key, END).map(|time| latest.max(time));
             let latest = call.partitions_in(node).into_iter().try_fold(UNIX_EPOCH, later)?;
             if let AllKind::Period(period) | AllKind::Table(period) = records.kind {
                 no_later(latest, period)

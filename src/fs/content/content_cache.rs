@@ -254,7 +254,7 @@ impl ContentCache {
         let partition = call.partition(key)?;
         let passing =
             merging::passing_in(vec![(partition.view().clone(), range)], key.isolation, &kind).remove(0);
-        let filtered = Arc::new(Filtered::new(passing, format));
+        let filtered = Arc::new(Filtered::new(passing, format, 1));
         check_generation(&partition, generation)?;
         Ok(self.keep(node.clone(), filtered))
     }
@@ -420,8 +420,10 @@ mod tests {
         let key = PartitionKey {
             topic: "t".into(),
             label: "0".into(),
+            has_committed_suffix: false,
             isolation: Isolation::default(),
             is_decoded: false,
+            is_salvaged: false,
         };
         Node::Of(key, Item::Record(Offset(offset), RecordForm::Value, 0))
     }

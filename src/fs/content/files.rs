@@ -6,10 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::catalog::Tree;
+use crate::fs::call::Call;
+use crate::fs::gaps;
 use crate::fs::metrics;
 use crate::fs::mounted::Fs;
+use crate::fs::names::grammar::ViewName;
 use crate::fs::names::node::ControlFile;
 use crate::inspect::verify;
+use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::opened::metadata;
 use crate::opened::options::Access;
@@ -49,6 +53,7 @@ fn builds(fs: &Fs) -> Vec<u8> {
 /// Lists problems of the data directories, the cluster's metadata and refused lines, then those found in partitions
 /// that were read.
 fn problems(fs: &Fs) -> Vec<u8> {
+    let call = fs.call();
     let (tree, mut out) = (fs.source.tree(), Vec::new());
     let mut tell = |problem: &Problem| {
         out.extend_from_slice(problem.line(&problem.file.to_string_lossy()).as_bytes());
@@ -76,7 +81,9 @@ fn problems(fs: &Fs) -> Vec<u8> {
             continue;
         }
         let path = partition.origin.path().to_owned();
-        checks.run(&path, move || problems::known(&view)).iter().for_each(&mut tell);
+        let checked = view.clone();
+        checks.run(&path, move || problems::known(&checked)).iter().for_each(&mut tell);
+        salvage_advice(&call, partition).iter().for_each(&mut tell);
     }
     out
 }
@@ -137,12 +144,19 @@ fn cluster_problems(fs: &Fs) -> Vec<Problem> {
 }
 
 /// Returns the text of a partition's `problems`, with one line for each.
-pub(crate) fn partition_problems(view: &Arc<PartitionView>) -> Vec<u8> {
+pub(crate) fn partition_problems(call: &Call<'_>, view: &Arc<PartitionView>) -> Vec<u8> {
     let name =
         |problem: &Problem| problem.file.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    problems::of_partition(view)
-        .iter()
-        .map(|problem| problem.line(&name(problem)))
-        .collect::<String>()
-        .into_bytes()
+    let mut problems = problems::of_partition(view);
+    problems.extend(salvage_advice(call, &view.partition));
+    problems.iter().map(|problem| problem.line(&name(problem))).collect::<String>().into_bytes()
+}
+
+/// Names the path that still shows the valid records of a partition with a fault.
+fn salvage_advice(call: &Call<'_>, partition: &Partition) -> Option<Problem> {
+    let (topic, name) = (&partition.name.topic, ViewName::salvaged(&partition.label));
+    gaps::is_known(call, partition).then(|| {
+        let text = format!("reads that may lack records fail; {topic}/{name}/ has every valid record");
+        Problem::of_file(partition.origin.path(), Kind::Advice, text)
+    })
 }

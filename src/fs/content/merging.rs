@@ -103,7 +103,7 @@ pub(crate) const fn range(
 pub(crate) fn merge(partitions: &[Rc<Snapshot>], isolation: Isolation, records: &AllRecords) -> Merged {
     let shares = passing_of(partitions, isolation, records)
         .into_iter()
-        .map(|passing| Share::new(passing, records.format));
+        .map(|passing| Share::new(passing, records.format, partitions.len()));
     Merged::new(shares.collect(), records.starts.clone())
 }
 

@@ -26,13 +26,13 @@ struct RowRequest {
     partition: Arc<Partition>,
     scope: Scope,
     /// Has the records counted too, if their number is known.
-    counted: Option<Arc<PartitionView>>,
+    counted: Option<(Arc<PartitionView>, Isolation)>,
 }
 
 impl RowRequest {
     fn row(&self) -> PartitionRow {
         match &self.counted {
-            Some(view) => PartitionRow::counted(view),
+            Some((view, isolation)) => PartitionRow::counted(view, *isolation),
             None => PartitionRow::of(&self.partition, self.scope),
         }
     }
@@ -97,16 +97,13 @@ fn text_from(
     Ok((content, answered.len() == partitions.len()))
 }
 
-/// Prepares a partition's line in `info`. Under `read_committed` the number of records isn't known without a scan.
+/// Prepares a partition's line in `info`.
 fn row_request(call: &Call<'_>, topic: &Arc<str>, partition: &Arc<Partition>) -> RowRequest {
     let of_topic = call.of_topic(topic);
     let (partition, scope) = (partition.clone(), of_topic.scope());
-    if call.isolation_of(topic) == Isolation::ReadCommitted {
-        return RowRequest { partition, scope, counted: None };
-    }
     // This view isn't stored, so that it adds nothing to `.topicfs/problems`.
     let view = call.views.get_or_temporary(topic, &of_topic, &partition);
-    RowRequest { partition, scope, counted: Some(view) }
+    RowRequest { partition, scope, counted: Some((view, of_topic.options.isolation)) }
 }
 
 /// Returns the content if making it costs no more than `effort` and all partitions answer.

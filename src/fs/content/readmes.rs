@@ -59,7 +59,8 @@ In a topic:
   all/                  not listed: all partitions merged by time, with log, tail, tail-5.jsonl, follow, by-time/ and by-key/
   log  follow  ..       not listed: the names of all/ work here too
   table.jsonl           not listed: the latest record of each key;  by-time/..2026-11-29/table.jsonl  the same at that time
-  0@committed/          not listed: the partition as a read_committed consumer sees it
+  0@uncommitted/        not listed: the partition with the records of aborted and open transactions, which are hidden by default
+  0@salvaged/           every valid record, where 0/ fails at corrupt or lost ones; `ls` lists it once a fault is known
   0@decoded/            not listed: Avro and Protobuf as JSON; all@decoded/ too, which is also TOPIC@decoded/ in the root
   schemas/              not listed: the schemas that the topic's records use
 

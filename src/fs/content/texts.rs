@@ -53,7 +53,7 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
         }
         Node::Of(key, Item::Problems) => {
             schemas::try_decoding(call, key)?;
-            files::partition_problems(&call.view(key)?)
+            files::partition_problems(call, &call.view(key)?)
         }
         Node::Schema(topic, name) => schemas::text(call, topic, name)?,
         _ => return Err(FsError::IsADirectory),

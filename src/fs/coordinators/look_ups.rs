@@ -19,6 +19,7 @@ use crate::log::source::live::Detail;
 use crate::opened::topic_gaps;
 use crate::units::{Offset, PartitionId};
 use crate::view::reports::coordinators::lag::LogEnds;
+use crate::view::scope::OnDamage;
 use crate::write::append::topics::topic_id;
 
 /// Caches the results for all groups of one request.
@@ -75,11 +76,12 @@ impl<'a> LookUps<'a> {
     }
 
     fn read_ends(&self, partition: &Partition) -> LogEnds {
-        let scope = self.call.of_topic(&partition.name.topic).scope();
+        let of_topic = self.call.of_topic(&partition.name.topic);
+        let (scope, is_strict) = (of_topic.scope(), of_topic.options.on_damage == OnDamage::Error);
         let Ok(summary) = QuickSummary::of(partition) else { return LogEnds::default() };
         let lost = summary.log_end.and_then(|_| partition.lost_end().ok()?);
         // For a log without any record, the unknown end says enough.
-        let named = lost.iter().filter(|_| scope.fail_on_damage || summary.bytes != Some(0));
+        let named = lost.iter().filter(|_| is_strict || summary.bytes != Some(0));
         let doubts = self.tree.replica_gaps(partition).iter().filter(|gap| gap.is_fault()).chain(named);
         self.gaps.borrow_mut().extend(doubts.map(|gap| (partition.name.topic.clone(), gap.clone())));
         if lost.is_some() {

@@ -37,7 +37,7 @@ pub(crate) fn next_records<'a>(
         }
     }
     let positions = |(name, (offsets, end)): (TopicPartition, (BTreeSet<_>, Option<i64>))| {
-        let isolation = match call.isolation_of(&name.topic) {
+        let isolation = match isolation_of_groups(call, &name.topic) {
             Isolation::ReadUncommitted => client::Isolation::ReadUncommitted,
             Isolation::ReadCommitted => client::Isolation::ReadCommitted,
         };
@@ -113,12 +113,13 @@ pub(crate) fn snapshots<'a>(
         let alike = partitions
             .iter()
             .flatten()
-            .filter(|partition| call.isolation_of(&partition.name.topic) == isolation);
+            .filter(|partition| isolation_of_groups(call, &partition.name.topic) == isolation);
         look_at_all(alike.map(|partition| &**partition), isolation.detail());
     }
     let snapshot = |partition: Option<Arc<_>>| {
-        let view = call.view_of(partition.as_deref().ok_or(FsError::NotFound)?)?;
-        Ok(view.snapshot(call.isolation_of(&view.partition.name.topic))?)
+        // The reports of groups say by themselves where damage hides a next record.
+        let view = call.view_of(partition.as_deref().ok_or(FsError::NotFound)?)?.salvaged();
+        Ok(view.snapshot(isolation_of_groups(call, &view.partition.name.topic))?)
     };
     partitions.into_iter().map(snapshot).collect()
 }
@@ -164,4 +165,10 @@ pub(super) fn commits_jsonl(call: &Call<'_>, name: &[u8], lag: &GroupLag) -> Res
         lag.group.partition.and_then(|number| copies(&call.tree(), OFFSETS_TOPIC).remove(&number));
     let view = call.view_of(&*partition.ok_or(FsError::NotFound)?)?;
     Ok(history::commits_jsonl(&Snapshot::new(view), name)?)
+}
+
+/// A group's own level is unknown. Java's consumers read aborted records by default, and may be stuck at one.
+fn isolation_of_groups(call: &Call<'_>, topic: &str) -> Isolation {
+    let of_topic = call.of_topic(topic);
+    if of_topic.is_isolation_chosen { of_topic.options.isolation } else { Isolation::ReadUncommitted }
 }

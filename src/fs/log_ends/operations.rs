@@ -69,7 +69,7 @@ impl Fs {
         current::confirm_ends(call, node)?;
         current::check_in_place_changes(call, node)?;
         let end = match log.end_for(call, options, caller) {
-            // With `on_damage=error`, the program's own reads decide whether the damage concerns it.
+            // The program's own reads decide whether the damage concerns it.
             Err(FsError::View(ViewError::Damaged { .. })) => log.whole(call)?,
             end => end?,
         };

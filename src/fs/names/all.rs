@@ -10,6 +10,7 @@ use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::merging::{self, ends_of, last_of, merge, range, stamp, starts_of};
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::names::by_time::{PeriodDirectory, part_named, parts_of, period_named, since, start_of};
 use crate::fs::names::grammar::{self, HeadOrTail, RecordForm, find_name};
 use crate::fs::names::key_names::NamedKey;
@@ -21,7 +22,6 @@ use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
 use crate::log::source::live::Detail;
 use crate::opened::key_partitions;
 use crate::opened::time_names::{ByTime, Unit};
-use crate::opened::topic_gaps;
 use crate::units::{Offset, Period};
 use crate::view::find::keys::{KeyRange, SearchedKey};
 use crate::view::formats::format::Format;
@@ -38,7 +38,12 @@ pub(crate) fn shortcut(call: &Call<'_>, parent: &Node, name: &str) -> Option<All
         || table::format_of(call, name).is_some()
         || call.growing_format(name, [(); 2]).is_some()
         || HeadOrTail::parse(name, call.formats()).is_some();
-    is_of_all.then(|| AllKey { topic: topic.clone(), isolation: call.isolation_of(topic), is_decoded: false })
+    is_of_all.then(|| AllKey {
+        topic: topic.clone(),
+        isolation: call.isolation_of(topic),
+        is_decoded: false,
+        is_salvaged: false,
+    })
 }
 
 /// Returns the node for a name in `all/`.
@@ -125,7 +130,7 @@ pub(super) fn by_key_child(
         return Err(FsError::NotFound);
     }
     // The result is a file of one partition, or none. So no reader would learn of absent partitions.
-    topic_gaps::obey(call.opened, &key.topic, topic_gaps::of_topic(call.opened, &call.tree(), &key.topic))?;
+    gaps::obey(call, &Node::All(key.clone()), gaps::of_topic(call, &key.topic))?;
     let all = call.snapshots(key)?;
     let ruled_out = match &named {
         NamedKey::Whole(name) => {

@@ -97,18 +97,14 @@ impl Forgetting {
         let mut names = BTreeSet::new();
         for (topic, label) in gone {
             if !tree.topics.contains_key(&**topic) {
-                names.extend(
-                    ViewName::SUFFIXES.map(|suffix| (ROOT_INO, OsString::from(format!("{topic}{suffix}")))),
-                );
+                names.extend(ViewName::with_all_suffixes(topic).into_iter().map(|name| (ROOT_INO, name)));
             } else if tree.partition(topic, label).is_none() {
                 let parent = inodes.number(&Node::Topic(topic.clone()));
-                names.extend(
-                    ViewName::SUFFIXES.map(|suffix| (parent, OsString::from(format!("{label}{suffix}")))),
-                );
+                names.extend(ViewName::with_all_suffixes(label).into_iter().map(|name| (parent, name)));
             }
         }
         for (parent, name) in names {
-            let _ = sender.send(Forget::Name(parent, name));
+            let _ = sender.send(Forget::Name(parent, name.into()));
         }
     }
 }

@@ -21,6 +21,7 @@ use crate::input::LineFormat;
 use crate::opened::groups::GROUP_PREFIX;
 use crate::units::Offset;
 use crate::view::formats::format::{Format, Formats};
+use crate::view::scope::Isolation;
 
 /// The largest number of records that the directory of a range lists. A longer range lists shorter ranges.
 pub(crate) const MAX_NAMES: i64 = 10_000;
@@ -30,32 +31,62 @@ pub(crate) const README: &str = "README.txt";
 
 /// The suffix that shows a partition as a `read_committed` consumer sees it.
 const COMMITTED: &str = "@committed";
+/// The suffix that also shows the records of aborted and open transactions.
+const UNCOMMITTED: &str = "@uncommitted";
 /// The suffix that shows keys and values decoded.
 const DECODED: &str = "@decoded";
+/// The suffix that shows every valid record, and fails at no fault.
+const SALVAGED: &str = "@salvaged";
 
-/// The name of a partition or of `all`, with its suffixes. They may come in either order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The name of a partition or of `all`, with its suffixes. They may come in any order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct ViewName<'a> {
     pub(crate) label: &'a str,
-    pub(crate) is_committed: bool,
+    pub(crate) isolation: Option<Isolation>,
     pub(crate) is_decoded: bool,
+    pub(crate) is_salvaged: bool,
 }
 
 impl<'a> ViewName<'a> {
-    /// Every spelling of the suffixes.
-    pub(crate) const SUFFIXES: [&'static str; 5] =
-        ["@committed@decoded", "@decoded@committed", COMMITTED, DECODED, ""];
-
     pub(crate) fn parse(name: &'a str) -> Self {
-        let split = |suffix: &'static str| Some((name.strip_suffix(suffix)?, suffix));
-        let (label, suffix) = Self::SUFFIXES.into_iter().find_map(split).unwrap_or((name, ""));
-        Self { label, is_committed: suffix.contains(COMMITTED), is_decoded: suffix.contains(DECODED) }
+        let mut view = Self { label: name, ..Self::default() };
+        while let Some(start) = view.label.rfind('@') {
+            let (label, suffix) = view.label.split_at(start);
+            match suffix {
+                COMMITTED if view.isolation.is_none() => view.isolation = Some(Isolation::ReadCommitted),
+                UNCOMMITTED if view.isolation.is_none() => view.isolation = Some(Isolation::ReadUncommitted),
+                DECODED if !view.is_decoded => view.is_decoded = true,
+                SALVAGED if !view.is_salvaged => view.is_salvaged = true,
+                _ => break,
+            }
+            view.label = label;
+        }
+        view
+    }
+
+    /// Returns the name under which a topic or a partition shows its valid records.
+    pub(crate) fn salvaged(label: &'a str) -> Self {
+        Self { label, is_salvaged: true, ..Self::default() }
+    }
+
+    /// Returns a label with each set of suffixes, in their usual order.
+    pub(crate) fn with_all_suffixes(label: &str) -> Vec<String> {
+        let mut names = Vec::from(["", COMMITTED, UNCOMMITTED].map(|suffix| format!("{label}{suffix}")));
+        for suffix in [DECODED, SALVAGED] {
+            names.extend(Vec::from_iter(names.iter().map(|name| format!("{name}{suffix}"))));
+        }
+        names
     }
 }
 
 impl fmt::Display for ViewName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let suffixes = [(self.is_committed, COMMITTED), (self.is_decoded, DECODED)];
+        let suffixes = [
+            (self.isolation == Some(Isolation::ReadCommitted), COMMITTED),
+            (self.isolation == Some(Isolation::ReadUncommitted), UNCOMMITTED),
+            (self.is_decoded, DECODED),
+            (self.is_salvaged, SALVAGED),
+        ];
         f.write_str(self.label)?;
         suffixes.iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, suffix)| f.write_str(suffix))
     }

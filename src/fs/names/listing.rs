@@ -3,17 +3,20 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
+use crate::caller::Caller;
+use crate::fs::attributes::callers::shows_names;
 use crate::fs::call::Call;
 use crate::fs::content::brokers;
 use crate::fs::coordinators;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
-use crate::fs::names::grammar::{self, MAX_NAMES, name_of_part, parts};
+use crate::fs::names::grammar::{self, MAX_NAMES, ViewName, name_of_part, parts};
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::lookup::{IN_PARTITION, IN_ROOT, IN_TOPIC, Resolver, TOPIC_GROUPS, has_item};
 use crate::fs::names::node::{
     AllItem, ControlFile, Item, Node, PartitionKey, ROOT_INO, RecordRange, Records, RecordsKind,
 };
+use crate::fs::names::stored;
 use crate::fs::names::{all, by_time, dumps, key_listing, offsets, source_files};
 use crate::fs::schemas;
 use crate::input::LineFormat;
@@ -39,7 +42,10 @@ pub(crate) fn list(resolver: &Resolver<'_>, ino: u64, node: &Node) -> Result<Vec
     }
     let dot = |name: &str, ino| Entry { ino, name: name.into(), is_dir: true };
     let mut entries = vec![dot(".", ino), dot("..", ROOT_INO)];
-    for (name, child) in names(resolver, node)? {
+    for (name, mut child) in names(resolver, node)? {
+        if let (Some(key), Node::Of(own, _)) = (stored::key_for(resolver.call, node, &name), &mut child) {
+            *own = key;
+        }
         entries.push(Entry { ino: resolver.names.inodes.number(&child), is_dir: child.is_dir(), name });
     }
     Ok(entries)
@@ -82,6 +88,7 @@ fn names(resolver: &Resolver<'_>, node: &Node) -> Result<Vec<(OsString, Node)>, 
 fn root_names(call: &Call<'_>) -> Vec<(OsString, Node)> {
     let tree = call.tree();
     let mut names = Vec::with_capacity(tree.topics.len() + 8);
+    let lists_salvaged = lists_salvaged();
 
     for (name, node) in
         IN_ROOT.into_iter().chain(brokers::names(call)).chain(coordinators::root_names(call, &tree))
@@ -91,6 +98,11 @@ fn root_names(call: &Call<'_>) -> Vec<(OsString, Node)> {
         }
     }
     names.extend(tree.topics.keys().map(|topic| (topic.into(), Node::Topic(topic.as_str().into()))));
+    for topic in tree.topics.keys().filter(|_| lists_salvaged) {
+        if tree.numbered(topic).any(|partition| gaps::is_known(call, partition)) {
+            names.push((ViewName::salvaged(topic).to_string().into(), Node::Topic(topic.as_str().into())));
+        }
+    }
     names
 }
 
@@ -99,10 +111,21 @@ fn topic_names(call: &Call<'_>, topic: &Arc<str>) -> Result<Vec<(OsString, Node)
     let partitions = Some(tree.listed(topic)).filter(|all| !all.is_empty()).ok_or(FsError::NotFound)?;
     let isolation = call.isolation_of(topic);
     let partition = |label: &str| {
-        let key = PartitionKey { topic: topic.clone(), label: label.into(), isolation, is_decoded: false };
+        let key = PartitionKey {
+            topic: topic.clone(),
+            label: label.into(),
+            has_committed_suffix: false,
+            isolation,
+            is_decoded: false,
+            is_salvaged: false,
+        };
         (OsString::from(label), Node::Partition(key))
     };
     let mut names: Vec<_> = partitions.iter().map(|one| partition(&one.label)).collect();
+    let lists_salvaged = lists_salvaged();
+    for one in partitions.iter().filter(|one| lists_salvaged && gaps::is_known(call, one)) {
+        names.push(partition(&ViewName::salvaged(&one.label).to_string()));
+    }
     // `all` isn't listed, since `orders/*/log` and `grep -r` would find each record twice.
     names.push((grammar::README.into(), Node::TopicReadme(topic.clone())));
     for (name, form) in IN_TOPIC {
@@ -114,6 +137,11 @@ fn topic_names(call: &Call<'_>, topic: &Arc<str>) -> Result<Vec<(OsString, Node)
         names.extend(LineFormat::ALL.map(file));
     }
     Ok(names)
+}
+
+/// Only a person sees the names with `@salvaged`. With them, `orders/*/tail` and `cp -r` would get records twice.
+fn lists_salvaged() -> bool {
+    shows_names(&Caller::current())
 }
 
 fn partition_names(resolver: &Resolver<'_>, key: &PartitionKey) -> Result<Vec<(OsString, Node)>, FsError> {
@@ -172,9 +200,8 @@ fn range_names(
     }
     let snapshot = &*call.snapshot(key)?;
     let generation = snapshot.generation()?;
-    snapshot.fail_at_damage(start, end)?;
+    snapshot.check_for_damage(start, end)?;
     snapshot.obey(snapshot.holes_in(&(start..end))?)?;
-    gaps::check_listed(call, &Node::Of(key.clone(), Item::Range(range)))?;
     let mut names = Vec::new();
     for segment in snapshot.segments_in(start..end)? {
         let map = snapshot.segment_map_near(&segment?, None, start)?;
@@ -189,6 +216,7 @@ fn range_names(
             })?;
         }
     }
+    gaps::check_listed(call, &Node::Of(key.clone(), Item::Range(range)))?;
     Ok(names)
 }
 
@@ -229,8 +257,10 @@ mod tests {
         let key = PartitionKey {
             topic: "t".into(),
             label: "0".into(),
+            has_committed_suffix: false,
             isolation: Isolation::default(),
             is_decoded: false,
+            is_salvaged: false,
         };
         let parts = parts_of_range(&key, Offset(start), Offset(end));
         parts.into_iter().map(|(name, _)| name.into_string().unwrap()).collect()

@@ -12,6 +12,9 @@ use crate::fs::content::brokers;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::coordinators::{self, answers};
 use crate::fs::error::{BY_OFFSET, FsError};
+use crate::fs::names::stored;
+use crate::opened::groups::GROUP_PREFIX;
+use crate::view::scope::Isolation;
 
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::fs::names::grammar::{
@@ -29,7 +32,6 @@ use crate::opened::time_names::{ByTime, Unit};
 use crate::units::{Offset, Period};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
-use crate::view::scope::Isolation;
 
 /// Our own names in the root, in the order of its listing.
 pub(super) const IN_ROOT: [(&str, Node); 5] = [
@@ -77,7 +79,8 @@ impl Resolver<'_> {
     /// # Errors
     /// [`FsError::NotFound`], or if the source can't be read.
     pub(super) fn child(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
-        tails::unexpired(self.handles, self.named(parent, name)?)
+        let as_stored = stored::parent_for(self.call, parent, name);
+        tails::unexpired(self.handles, self.named(as_stored.as_ref().unwrap_or(parent), name)?)
     }
 
     fn named(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
@@ -177,6 +180,13 @@ impl Resolver<'_> {
             ));
         }
         let parsed = ByOffset::parse(&self.with_committed_offsets(key, name)?, self.call.formats());
+        // Offset 0 is the usual way to say `earliest`, unless a group has committed it.
+        if let Some(ByOffset::Range { from: Some(OffsetExpr::At(from)), .. }) = parsed
+            && (from > Offset(0) || name.starts_with(GROUP_PREFIX))
+        {
+            let log = self.call.partition(key)?;
+            log.obey(Vec::from_iter(log.deleted_start(from)?))?;
+        }
         let item = match parsed.ok_or_else(|| FsError::bad_name(name, BY_OFFSET))? {
             ByOffset::Record(place, form) => self.record(key, place, form)?,
             ByOffset::Range { from, to, format } => range(&*self.call.snapshot(key)?, from, to, format)?,
@@ -253,15 +263,24 @@ fn topic_child(call: &Call<'_>, topic: &Arc<str>, name: &str) -> Result<Node, Fs
     if name == SCHEMAS {
         return Ok(Node::Schemas(topic.clone()));
     }
-    let ViewName { label, is_committed, is_decoded } = ViewName::parse(name);
-    let isolation = if is_committed { Isolation::ReadCommitted } else { call.isolation_of(topic) };
+    let ViewName { label, isolation: named, is_decoded, is_salvaged } = ViewName::parse(name);
+    let isolation = named.unwrap_or_else(|| call.isolation_of(topic));
     if label == "all" && !call.partitions_of(topic).is_empty() {
-        return Ok(Node::All(AllKey { topic: topic.clone(), isolation, is_decoded }));
+        return Ok(Node::All(AllKey { topic: topic.clone(), isolation, is_decoded, is_salvaged }));
     }
     let tree = call.tree();
     let partition = tree.partition(topic, label).ok_or(FsError::NotFound)?;
     let label = Arc::from(partition.label.as_str());
-    Ok(Node::Partition(PartitionKey { topic: topic.clone(), label, isolation, is_decoded }))
+    let has_committed_suffix =
+        named == Some(Isolation::ReadCommitted) && !call.of_topic(topic).is_isolation_chosen;
+    Ok(Node::Partition(PartitionKey {
+        topic: topic.clone(),
+        label,
+        has_committed_suffix,
+        isolation,
+        is_decoded,
+        is_salvaged,
+    }))
 }
 
 fn by_segment_child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
@@ -353,9 +372,6 @@ fn range(
     format: Option<Format>,
 ) -> Result<Item, FsError> {
     let log_start = snapshot.start()?;
-    if let Some(OffsetExpr::At(from)) = from {
-        snapshot.obey(Vec::from_iter(snapshot.deleted_start(from)?))?;
-    }
     let log_end = match to {
         RangeEnd::Before(OffsetExpr::At(end))
             if from.is_none_or(|from| matches!(from, OffsetExpr::At(_))) =>
@@ -404,7 +420,7 @@ mod tests {
 
     /// Compares the types of all listed names below `directory`, and of names that no listing has.
     fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {
-        let unlisted = "all schemas orders@decoded table table.jsonl ..2026-11-23 0@committed 0@decoded groups @topicfs log by-key by-time today follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
+        let unlisted = "all schemas orders@decoded table table.jsonl ..2026-11-23 0@committed 0@decoded 0@salvaged groups @topicfs log by-key by-time today follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
         let entries = match fs.list_sorted(directory) {
             // A period of a whole topic can't list its records.
             Err(FsError::Refused { .. }) if matches!(directory, Node::OfAll(..)) => Vec::new(),

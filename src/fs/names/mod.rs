@@ -9,6 +9,7 @@
 //! | `by_time`, [`by_key`], `offsets`, `dumps`, `all` | the directories of these names |
 //! | `key_listing`, `source_files` | lists the keys in `by-key`; finds the files of a partition in the source |
 //! | `table` | the tables of topics and partitions |
+//! | `stored` | the names that show aborted records too by default |
 //! | `tails` | where each `tail` begins |
 //! | `deferred` | answers look-ups that take long before their nodes are found |
 //! | `reach` | says how a name depends on the end of the log |
@@ -42,10 +43,11 @@ pub mod node;
 pub(super) mod offsets;
 pub(super) mod paths;
 pub(super) mod reach;
-mod records;
+pub(crate) mod records;
 pub(super) mod reservations;
 pub(super) mod selection;
 pub(super) mod source_files;
+mod stored;
 pub mod suggest;
 mod table;
 pub(crate) mod tails;

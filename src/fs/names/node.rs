@@ -81,10 +81,14 @@ pub struct PartitionKey {
     pub topic: Arc<str>,
     /// The directory name in the mount, such as `0` or `0.delete`.
     pub label: Arc<str>,
+    /// Whether the path has `@committed`, which also applies to the files that show what is stored.
+    pub has_committed_suffix: bool,
     /// Which records of transactions are shown.
     pub isolation: Isolation,
     /// Whether the path has `@decoded`.
     pub is_decoded: bool,
+    /// Whether the path has `@salvaged`.
+    pub is_salvaged: bool,
 }
 
 /// The merged partitions of a topic, and the records that the path shows.
@@ -96,6 +100,8 @@ pub struct AllKey {
     pub isolation: Isolation,
     /// Whether the path has `@decoded`.
     pub is_decoded: bool,
+    /// Whether the path has `@salvaged`.
+    pub is_salvaged: bool,
 }
 
 impl PartitionKey {
@@ -111,8 +117,10 @@ impl AllKey {
         PartitionKey {
             topic: self.topic.clone(),
             label: label.clone(),
+            has_committed_suffix: false,
             isolation: self.isolation,
             is_decoded: self.is_decoded,
+            is_salvaged: self.is_salvaged,
         }
     }
 }
@@ -450,6 +458,15 @@ impl Node {
         match self {
             Self::Partition(key) | Self::Of(key, _) => key.is_decoded,
             Self::All(key) | Self::OfAll(key, _) => key.is_decoded,
+            _ => false,
+        }
+    }
+
+    /// Whether the node's path has `@salvaged`.
+    pub(crate) const fn is_salvaged(&self) -> bool {
+        match self {
+            Self::Partition(key) | Self::Of(key, _) => key.is_salvaged,
+            Self::All(key) | Self::OfAll(key, _) => key.is_salvaged,
             _ => false,
         }
     }

@@ -148,9 +148,9 @@ fn current_value(call: &Call<'_>, key: &PartitionKey, number: Number) -> Result<
     let snapshot = call.partition(key)?;
     Ok(match number {
         Number::Earliest => Some(snapshot.start()?),
-        Number::Latest => Some(call.snapshot(key)?.end()?),
+        Number::Latest if key.isolation == Isolation::ReadUncommitted => Some(snapshot.end()?),
         Number::HighWatermark => snapshot.partition.replicated_end(),
-        Number::LastStable => Some(snapshot.with_isolation(Isolation::ReadCommitted)?.end()?),
+        Number::Latest | Number::LastStable => Some(snapshot.last_stable()?),
         Number::MaxTimestamp if is_known_empty(&snapshot)? => None,
         Number::MaxTimestamp => call.snapshot(key)?.first_largest()?,
         Number::Epoch(epoch) => snapshot.end_of_epoch(epoch)?,

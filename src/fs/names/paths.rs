@@ -13,10 +13,12 @@ pub(in crate::fs) fn path_of(call: &Call<'_>, node: &Node) -> Option<String> {
         Node::OfAll(key, _) => (&key.topic, "all", key.isolation),
         _ => return None,
     };
+    let is_named = node.partition().is_some_and(|key| key.has_committed_suffix);
     let view = ViewName {
         label,
-        is_committed: isolation != call.isolation_of(topic),
+        isolation: Some(isolation).filter(|isolation| is_named || *isolation != call.isolation_of(topic)),
         is_decoded: node.is_decoded(),
+        is_salvaged: node.is_salvaged(),
     };
     Some(format!("{topic}/{view}/{}", path_in_view(call, node)?))
 }

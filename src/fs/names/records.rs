@@ -1,13 +1,13 @@
 //! Chooses the files that `topicfs cat` and `tail` read for a topic, for its end, and for their flags.
 
 use crate::fs::call::Call;
-use crate::fs::content::merging::{self, ends_of, last_of};
+use crate::fs::content::merging::{self, ends_of, last_of, starts_of};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::{
-    AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, PeriodFile, RecordsKind,
-    is_at_opening,
+    AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, PeriodFile, Records,
+    RecordsKind, is_at_opening,
 };
 use crate::fs::names::selection::{Coverage, NodeSelection};
 use crate::fs::names::walk::ExistingPath;
@@ -15,7 +15,17 @@ use crate::opened::selected::SelectedFile;
 use crate::units::Period;
 use crate::view::find::passing::Passing;
 use crate::view::formats::format::Format;
-use crate::view::scope::Isolation;
+
+/// The records that `topicfs tail` wants of a log.
+#[derive(Clone, Copy)]
+pub(crate) struct LastRecords {
+    pub(crate) count: u64,
+    /// Whether later records are wanted too.
+    pub(crate) grows: bool,
+    /// Whether a merged log is merged from its start. Otherwise it gives the records of `tail-N`, which may be others if timestamps
+    /// are out of order.
+    pub(crate) merges_all: bool,
+}
 
 impl Fs {
     pub(crate) fn log_of(&self, directory: &ExistingPath) -> Result<ExistingPath, FsError> {
@@ -23,21 +33,38 @@ impl Fs {
         Ok(ExistingPath { path: format!("{}/log", directory.path), node })
     }
 
-    /// Returns a growing file that begins with the records of `tail-COUNT`, if `node` is a merged log with a line for each record.
-    pub(crate) fn with_last_records(&self, node: &Node, count: u64) -> Result<Option<Node>, FsError> {
-        let Node::OfAll(key, AllItem::Records(log)) = node else { return Ok(None) };
-        if log.kind != AllKind::Log || !matches!(log.format, Format::Text | Format::Jsonl | Format::Tsv) {
+    /// Returns a file with the last records of the log `node`. Opening it doesn't measure the records before them. `None` if `node` is
+    /// no log, or has a format with a header or with whole batches.
+    pub(crate) fn with_last_records(&self, node: &Node, last: LastRecords) -> Result<Option<Node>, FsError> {
+        if !node.is_log() || !matches!(node.format(), Some(Format::Text | Format::Jsonl | Format::Tsv)) {
             return Ok(None);
         }
-        let call = self.call();
-        call.retry_if_source_changed(|| {
-            let snapshots = call.snapshots(key)?;
-            // The search compares the uploads to a tiered store, so a second try may see other segments than the look-up did.
-            let stamp = merging::stamp(&snapshots)?;
-            let starts = last_of(&snapshots, key.isolation, stamp, &ends_of(&snapshots)?, count.max(1))?;
-            let tail = AllRecords { kind: AllKind::Tail, starts, stamp, ..log.clone() };
-            Ok(Some(Node::OfAll(key.clone(), AllItem::Records(tail))))
-        })
+        let (call, count) = (self.call(), last.count.max(1));
+        match node {
+            Node::Of(key, Item::Records(log)) => {
+                let snapshot = call.snapshot(key)?;
+                let end = snapshot.end()?;
+                let start = snapshot.nth_before(end, count)?.unwrap_or(log.start);
+                let tail =
+                    Records { kind: RecordsKind::Tail, start, end: (!last.grows).then_some(end), ..*log };
+                Ok(Some(Node::Of(key.clone(), Item::Records(tail))))
+            }
+            Node::OfAll(key, AllItem::Records(log)) => call.retry_if_source_changed(|| {
+                let snapshots = call.snapshots(key)?;
+                // The search compares the uploads to a tiered store, so a second try may see other segments than the look-up did.
+                let (stamp, ends) = (merging::stamp(&snapshots)?, ends_of(&snapshots)?);
+                let starts = if last.merges_all {
+                    let all = merging::range(stamp, Format::Blank, starts_of(&snapshots)?, ends.clone());
+                    merging::merge(&snapshots, key.isolation, &all).last(count)?
+                } else {
+                    last_of(&snapshots, key.isolation, stamp, &ends, count)?
+                };
+                let ends = (!last.grows).then_some(ends);
+                let tail = AllRecords { kind: AllKind::Tail, starts, ends, stamp, ..log.clone() };
+                Ok(Some(Node::OfAll(key.clone(), AllItem::Records(tail))))
+            }),
+            _ => Ok(None),
+        }
     }
 
     /// Returns the records of a file, for a command that reads them as a stream. Take all files before reading any, since
@@ -148,15 +175,6 @@ impl Node {
     pub(in crate::fs) fn directory_in_messages(&self) -> String {
         let label = self.partition().map_or("all", |key| &key.label);
         self.topic().map_or_else(|| "the mount".to_owned(), |topic| format!("{topic}/{label}"))
-    }
-
-    /// Whether a reader of this file needs each batch once. A committed reader first looks ahead for the markers.
-    pub(crate) fn takes_one_pass(&self) -> bool {
-        let (Self::Of(PartitionKey { isolation, .. }, _) | Self::OfAll(AllKey { isolation, .. }, _)) = self
-        else {
-            return false;
-        };
-        self.is_log() && *isolation == Isolation::ReadUncommitted
     }
 
     /// Returns the period of a file in `by-time`.

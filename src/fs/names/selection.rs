@@ -96,6 +96,12 @@ impl NodeSelection {
         matches!(self.kind, AllKind::Key(_) | AllKind::ShownKey(_) | AllKind::Table(_))
     }
 
+    /// Whether a fault anywhere in its offsets concerns its first byte. Any later record may replace a row of a table, and the kernel
+    /// gets a single record in one piece.
+    pub(in crate::fs) const fn needs_whole_range(&self) -> bool {
+        matches!(self.kind, AllKind::Table(_)) || matches!(self.coverage, Coverage::OneRecord)
+    }
+
     pub(in crate::fs) const fn period(&self) -> Option<Period> {
         if let AllKind::Period(period) = self.kind { Some(period) } else { None }
     }

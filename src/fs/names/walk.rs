@@ -18,7 +18,7 @@ use crate::fs::gaps::{self, Moment};
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::inodes::Entry;
-use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey, Records, RecordsKind};
+use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey};
 use crate::fs::names::{all, listing, unreadable};
 use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::Content;
@@ -208,23 +208,6 @@ impl Fs {
         positions::snapshots(&self.call(), names)
     }
 
-    /// Returns a file that ends like the log `node` and has at least its last lines. Opening it doesn't measure the records before them.
-    /// `None` if `node` is no log, or its format may show a record without a line of its own.
-    ///
-    /// # Errors
-    /// If the source can't be read.
-    pub fn with_last_lines(&self, node: &Node, lines: u64) -> Result<Option<Node>, FsError> {
-        let Node::Of(key, Item::Records(log)) = node else { return Ok(None) };
-        let has_lines = matches!(log.format, Format::Text | Format::Jsonl | Format::Tsv);
-        if log.kind != RecordsKind::Log || !has_lines {
-            return Ok(None);
-        }
-        let start = self.call().snapshot(key)?.nth_from_end(lines.max(1))?;
-        let tail =
-            |start| Node::Of(key.clone(), Item::Records(Records { kind: RecordsKind::Tail, start, ..*log }));
-        Ok(start.map(tail))
-    }
-
     /// Returns a stream of the records that come after the position `at` of a growing file, which was just read up to there. Unlike
     /// the file, it goes on through compaction. `None` for other files.
     pub(crate) fn follow_after(&self, node: &Node, content: &Content, at: u64) -> Option<Content> {
@@ -365,7 +348,7 @@ pub(crate) fn are_read_once(files: &[ExistingPath], later: &[String]) -> bool {
     let mut later_topics = later.iter().filter_map(|pattern| components(pattern).next());
     // More files share their requests only if they are fetched far ahead, into the cache.
     files.len() <= MAX_UNCACHED_PARTITIONS
-        && files.iter().all(|file| file.node.takes_one_pass())
+        && files.iter().all(|file| file.node.is_log())
         && (topics.len() == files.len() || partitions.len() == files.len())
         && !later_topics.any(|name| has_wildcards(name) || topics.contains(ViewName::parse(name).label))
 }

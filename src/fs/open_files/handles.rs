@@ -96,6 +96,16 @@ impl Content {
         }
     }
 
+    /// Whether the measured file ends at damage, where a read fails.
+    pub(crate) fn fails_at_end(&self) -> bool {
+        match self {
+            Self::RecordFile(record_file, _) => record_file.fails_at_end(),
+            Self::Filtered(filtered) => filtered.fails_at_end(),
+            Self::Merged(merged) => merged.fails_at_end(),
+            _ => false,
+        }
+    }
+
     /// Returns where a file of records begins in each partition. It is empty for other contents.
     pub(crate) fn first_places(&self) -> Vec<PlaceInLog> {
         match self {

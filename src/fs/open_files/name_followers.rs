@@ -23,6 +23,7 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
 use crate::fs::names::paths::path_of;
 use crate::fs::open_files::handles::Handle;
+use crate::log::gap::{Cause, Gap};
 use crate::units::Offset;
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::files::place::{LogChange, PlaceInLog};
@@ -193,29 +194,32 @@ pub(crate) fn resumed(call: &Call<'_>, mut node: Node, places: &[PlaceInLog]) ->
     Ok(node)
 }
 
-/// Logs what a program misses or repeats when it changes to a file that begins at `starts`.
+/// Logs what a program repeats when it changes to a file that begins at `starts`. Returns what it misses.
 pub(crate) fn report_change(
     call: &Call<'_>,
     caller: ThreadId,
     node: &Node,
     course: &Course,
     starts: &[PlaceInLog],
-) {
+) -> Vec<Gap> {
     let path = path_of(call, node).unwrap_or_default();
     let Course::Resumes(places) = course else {
-        return tracing::warn!(
+        tracing::warn!(
             "{path} has become another file, so `tail -F` (pid {caller}) prints it from its start, and will print records again if it has them; `cat follow` never does"
         );
+        return Vec::new();
     };
     if node.format().is_some_and(|format| !format.header().is_empty()) {
         tracing::warn!(
             "{path} has become another file, so `tail -F` (pid {caller}) prints its header row again"
         );
     }
-    for (place, start) in places.iter().zip(starts).filter(|(place, start)| place.offset < start.offset) {
+    let deleted = |(place, start): (&PlaceInLog, &PlaceInLog)| {
         let (partition, from, to) = (&place.partition.name, place.offset, start.offset);
-        tracing::warn!(
-            "{path}: the offsets {from}..{to} of {partition} were deleted before `tail -F` (pid {caller}) read them"
+        let text = format!(
+            "the offsets {from}..{to} of {partition} were deleted before `tail -F` (pid {caller}) read them"
         );
-    }
+        Gap::at(path.as_ref(), Cause::OutOfRange, text)
+    };
+    places.iter().zip(starts).filter(|(place, start)| place.offset < start.offset).map(deleted).collect()
 }

@@ -15,6 +15,7 @@ use crate::fs::attributes::callers::SizeNeed;
 use crate::fs::attributes::cut_copies::OpenCopy;
 use crate::fs::error::FsError;
 use crate::fs::log_ends::program::is_named_tail;
+use crate::log::gap::Gap;
 
 /// What the mount knows of the program behind a handle. It ends with the handle.
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub(crate) struct Opener {
     pub(in crate::fs) copy: OnceLock<Mutex<OpenCopy>>,
     /// The name that `tail -F` has printed from this handle.
     pub(in crate::fs) followed_path: OnceLock<String>,
+    /// The records that `tail -F` has missed before this handle, if that fails its reads.
+    pub(in crate::fs) missed: OnceLock<Box<Gap>>,
 }
 
 impl Opener {
@@ -34,6 +37,7 @@ impl Opener {
             is_watched: AtomicBool::new(false),
             copy: OnceLock::new(),
             followed_path: OnceLock::new(),
+            missed: OnceLock::new(),
         }
     }
 

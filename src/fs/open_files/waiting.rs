@@ -151,7 +151,13 @@ impl Waiting<'_> {
         }
         // All views of the partition share this index.
         let directory = Node::Of(
-            PartitionKey { isolation: Isolation::default(), is_decoded: false, ..key.clone() },
+            PartitionKey {
+                has_committed_suffix: false,
+                isolation: Isolation::default(),
+                is_decoded: false,
+                is_salvaged: false,
+                ..key.clone()
+            },
             Item::ByKey,
         );
         Ok(Some(self.measuring.begin(

@@ -13,7 +13,7 @@
 mod file;
 mod resuming;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -32,6 +32,7 @@ use crate::reader::bounds::Bound;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::units::Offset;
+use crate::view::scope::Isolation;
 use file::{Content, LockedFile, Mark, VERSION};
 use resuming::{Break, at_marks, find_break};
 
@@ -112,7 +113,7 @@ impl Bookmark {
                 new.source
             );
             ensure!(
-                saved.selection == new.selection,
+                topics_of(&saved.selection) == topics_of(&new.selection),
                 "it belongs to another selection: {}",
                 saved.selection.join(" ")
             );
@@ -150,12 +151,16 @@ impl Bookmark {
             HashSet::<&String>::from_iter(&names).len() == names.len(),
             "with --bookmark, each partition can be named only once"
         );
-        wanted.iter().for_each(|one| one.view.stop_at_cut());
+        for one in &mut wanted {
+            one.view.stop_at_cut();
+            // Later runs ignore the start time, so it is a position.
+            one.period = None;
+        }
         self.lanes.extend(names.into_iter().map(|name| Lane { name, is_held: false }));
         if self.is_new {
             return Ok(plan::plan(opened, &wanted));
         }
-        let marks = wanted.iter().map(|one| self.mark_of(one)).collect::<anyhow::Result<Vec<_>>>()?;
+        let marks = wanted.iter().map(|one| self.mark_of(opened, one)).collect::<anyhow::Result<Vec<_>>>()?;
         look_at_all(wanted.iter().map(|one| &*one.view.partition), Detail::Offsets);
         let places = Vec::from_iter(wanted.iter().map(|one| &one.view).zip(&marks));
         let breaks = at_marks(&places, |snapshot, mark| find_break(opened, snapshot, mark));
@@ -248,13 +253,16 @@ impl Bookmark {
     }
 
     /// A partition that is new to the bookmark is read from offset 0.
-    fn mark_of(&self, wanted: &Wanted) -> anyhow::Result<Mark> {
+    fn mark_of(&self, opened: &Opened, wanted: &Wanted) -> anyhow::Result<Mark> {
         let isolation = wanted.isolation.name().to_owned();
         let Some(mark) = self.content.partitions.get(&name_of(&wanted.view.partition)) else {
             return Ok(Mark { next: Offset(0), isolation, topic_id: None, last_batch: None, gone: false });
         };
+        // A reader of all records has skipped none, so it can go on with the default.
+        let takes_default = wanted.isolation == Isolation::ReadCommitted
+            && !opened.of_topic(&wanted.view.partition.name.topic).is_isolation_chosen;
         ensure!(
-            mark.isolation == isolation,
+            mark.isolation == isolation || takes_default,
             "{}: the bookmark belongs to isolation={}",
             self.file.path.display(),
             mark.isolation
@@ -291,4 +299,12 @@ impl Bookmark {
 
 fn name_of(partition: &Partition) -> String {
     format!("{}/{}", partition.name.topic, partition.label)
+}
+
+/// `TOPIC/*` selects the same records as `TOPIC`, and is the way on if a disk has only some of the partitions.
+fn topics_of(selection: &[String]) -> BTreeSet<&str> {
+    selection
+        .iter()
+        .map(|word| word.strip_suffix("/*").filter(|_| !word.starts_with('-')).unwrap_or(word))
+        .collect()
 }

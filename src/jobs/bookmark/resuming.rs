@@ -56,7 +56,7 @@ pub(super) fn find_break(
     } else {
         return Ok(None);
     };
-    let sequel = if snapshot.scope.fail_on_damage {
+    let sequel = if snapshot.scope.stops_at_faults() {
         String::new()
     } else {
         format!("; reading continues at offset {restart}")

@@ -7,9 +7,10 @@ use super::state::{OpenRequests, Place, State};
 use super::writing::Transfer;
 use crate::log::gap::{Deletions, Gap};
 use crate::reader::bounds::Bound;
+use crate::reader::late_ends;
 use crate::reader::piece::Piece;
-use crate::reader::plan::count;
-use crate::units::{Offset, PartitionId, TopicPartition};
+use crate::reader::plan::{Plan, count};
+use crate::units::{Offset, PartitionId, Period, TopicPartition};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -25,6 +26,8 @@ impl Transfer<'_> {
             source_id: self.source.topic_id()?,
             destination_id: self.destination.topic_id(topic)?,
             from: self.request.from.clone(),
+            // A restore takes ranges of offsets, so that the commits of groups keep their meaning.
+            period: self.source.bounds.period().filter(|_| self.restoring.is_none()),
             isolation,
             condition: self.source.condition.words(),
             open_requests: self.open_requests_before_new_copy(),
@@ -43,6 +46,7 @@ impl Transfer<'_> {
             }
             return Ok(state);
         }
+        let end = new.period.map_or(Period::ALL.to, |period| period.to);
         let mut state = match self.saved_state(new.destination_id.as_deref())? {
             Some(saved) if saved.source_id != new.source_id => {
                 bail!(
@@ -75,6 +79,7 @@ impl Transfer<'_> {
         if !self.is_new_topic {
             self.catch_up(log, &mut state)?;
         }
+        state.move_end(end)?;
         // Records behind a copy that has ended in order show an attempt of which its state knows nothing.
         if state.records() > counted && state.open_requests == OpenRequests::None {
             state.open_requests = OpenRequests::OfAnotherProducer;
@@ -149,7 +154,15 @@ impl Transfer<'_> {
             let next = state.partitions.get(&view.partition.name.partition)?.next;
             Some((view, Some(Bound::Offset(Offset(next)))))
         });
-        let plans = source.plan(starts)?;
+        let mut plans = source.plan_during(state.period, starts)?;
+        for Plan { snapshot, beyond, .. } in &plans {
+            let place = state.partitions.entry(snapshot.partition.name.partition).or_default();
+            let later = beyond.as_ref().map(|beyond| beyond.offsets.start.0.max(place.first));
+            place.first_later = place.first_later.filter(|known| *known < place.next).or(later);
+        }
+        // The copy must not pass later records without need, since --resume may want them.
+        late_ends::fix_ends(&source.opened, plans.iter_mut());
+        plans.iter().try_for_each(|plan| source.check(&plan.gaps))?;
         continuity::check_not_truncated(source, &plans, state, self.observer)?;
         let mut pieces = Vec::new();
         let mut offsets = 0;

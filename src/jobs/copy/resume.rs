@@ -24,7 +24,7 @@ use crate::log::partition::look_at_all;
 use crate::log::source::live::Detail;
 use crate::reader::stretch;
 use crate::threads::side_by_side::Crew;
-use crate::units::{Offset, PartitionId, Timestamp};
+use crate::units::{Offset, PartitionId, Period, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::LogConfig;
@@ -88,6 +88,7 @@ impl Transfer<'_> {
     fn pass_readable(&self, log: &TopicLog, state: &mut State) -> anyhow::Result<()> {
         let topic = &log.topic;
         let ids: Vec<_> = state.partitions.keys().copied().collect();
+        let period = state.period;
         let mut behind = Vec::new();
         for ((id, place), end) in state.partitions.iter_mut().zip(log.ends(&ids)?) {
             if end.0 < place.end {
@@ -128,7 +129,11 @@ impl Transfer<'_> {
             |()| pairs.next(),
             |(), (id, original, copy, place, end)| {
                 let mut left_out = BTreeSet::new();
-                (id, self.compare(&original, &copy, &log.config, place, end, &mut left_out), left_out)
+                (
+                    id,
+                    self.compare((&original, period), &copy, &log.config, place, end, &mut left_out),
+                    left_out,
+                )
             },
             |(id, compared, left_out)| {
                 state.left_out.extend(left_out);
@@ -147,7 +152,7 @@ impl Transfer<'_> {
     /// Moves `place` to `end`. Returns the offset of the first record of the copy that is missing or differs from the source.
     fn compare(
         &self,
-        original: &Snapshot,
+        (original, period): (&Snapshot, Option<Period>),
         copy: &Snapshot,
         config: &LogConfig,
         place: &mut Place,
@@ -174,7 +179,7 @@ impl Transfer<'_> {
             let mut passed = Ranges::default();
             let mut chooser = self.source.condition.chooser(&original.renderer);
             let gaps = stretch::read(original, Offset(place.next)..Offset(i64::MAX), |header, record| {
-                if !chooser.takes(record) {
+                if period.is_some_and(|period| !period.contains(record.timestamp)) || !chooser.takes(record) {
                     return ControlFlow::Continue(());
                 }
                 if hashes.next().flatten().is_some_and(|copied| Some(copied) != self.hash_as_sent(record)) {

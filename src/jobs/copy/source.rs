@@ -17,7 +17,7 @@ use crate::opened::topic_gaps;
 use crate::query::condition::Condition;
 use crate::reader::bounds::{Bound, TopicBounds};
 use crate::reader::plan::{self, Plan, Wanted};
-use crate::units::{Offset, PartitionId, Timestamp};
+use crate::units::{Offset, PartitionId, Period, Timestamp};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -86,12 +86,13 @@ impl Source {
     pub(crate) fn wanted(&self, view: Arc<PartitionView>, from: Option<Bound>) -> Wanted {
         let id = view.partition.name.partition;
         let Self { isolation, passes_open_transactions, .. } = *self;
+        view.log_transactions().scan_for_job();
         if !passes_open_transactions {
             view.stop_at_cut();
         }
         let [_, typed_end] = self.bounds.of(&view.partition.name);
         let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(typed_end);
-        Wanted { view, isolation, passes_open_transactions, from, to, few: None }
+        Wanted { view, isolation, passes_open_transactions, from, to, period: None, few: None }
     }
 
     /// Returns the partitions to copy, in order.
@@ -150,7 +151,17 @@ impl Source {
         &self,
         starts: impl Iterator<Item = (Arc<PartitionView>, Option<Bound>)>,
     ) -> anyhow::Result<Vec<Plan>> {
-        let wanted: Vec<_> = starts.map(|(view, from)| self.wanted(view, from)).collect();
+        self.plan_during(None, starts)
+    }
+
+    /// Like [`Self::plan`], but selects records by their timestamps.
+    pub(super) fn plan_during(
+        &self,
+        period: Option<Period>,
+        starts: impl Iterator<Item = (Arc<PartitionView>, Option<Bound>)>,
+    ) -> anyhow::Result<Vec<Plan>> {
+        let wanted: Vec<_> =
+            starts.map(|(view, from)| Wanted { period, ..self.wanted(view, from) }).collect();
         plan::plan(&self.opened, &wanted).into_iter().map(|plan| self.checked(plan)).collect()
     }
 
@@ -176,7 +187,7 @@ impl Source {
 
     /// Returns the exit code that a gap gives the copy.
     pub(crate) fn status_of(&self, gap: &Gap) -> u8 {
-        status::of_gap(Reading::Copy(self.opened.of_topic(&self.topic).scope()), gap)
+        status::of_gap(Reading::Copy, self.opened.of_topic(&self.topic).scope(), gap)
     }
 
     /// Fails if the condition has judged a record without its schema. A later run may have the schema, and would choose other records.

@@ -21,7 +21,7 @@ use crate::jobs::observer::Observer;
 use crate::jobs::tombstones::recount::Recount;
 use crate::log::gap::{Deletions, Gap};
 use crate::storage::files::disk::{self, SystemDisk};
-use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
+use crate::units::{Offset, PartitionId, Period, ProducerId, Timestamp, TopicPartition};
 
 /// The state of a copy.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -31,6 +31,9 @@ pub(crate) struct State {
     pub(crate) destination_id: Option<String>,
     /// `--from` as it was typed.
     pub(crate) from: Option<String>,
+    /// The timestamps that are copied. The start is that of the first run, since a time such as `last-1h` moves on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) period: Option<Period>,
     pub(crate) isolation: String,
     /// `--key` and `--where` as they were typed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -118,6 +121,9 @@ pub(crate) struct Place {
     /// The source's offsets from `first` to `next` are copied.
     pub(crate) first: i64,
     pub(crate) next: i64,
+    /// The first offset whose record is later than the period. The copy passes it only for late records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_later: Option<i64>,
     /// They have the destination's offsets from `start` to `end`.
     pub(crate) start: i64,
     pub(crate) end: i64,
@@ -171,6 +177,19 @@ impl State {
         }
         self.run.deleted.add(partition, offsets);
         self.left_out.extend(self.run.deleted.message("copied"));
+    }
+
+    /// Gives a resumed copy another end time. That fails if it has passed records that were later than the old one.
+    pub(super) fn move_end(&mut self, to: Timestamp) -> anyhow::Result<()> {
+        let earlier = self.period.unwrap_or(Period::ALL);
+        let has_passed = |place: &Place| place.first_later.is_some_and(|later| later < place.next);
+        anyhow::ensure!(
+            to == earlier.to || !self.partitions.values().any(has_passed),
+            "the earlier copy has passed newer records to get the late ones of its time range, so --resume needs the same end: --to @{}",
+            earlier.to.0
+        );
+        self.period = Some(Period { to, ..earlier }).filter(|period| *period != Period::ALL);
+        Ok(())
     }
 
     /// Keeps the gaps that the copy has passed, since no later run will meet them.

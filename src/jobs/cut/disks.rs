@@ -166,14 +166,8 @@ impl<'a> Disks<'a> {
             let Range { start, end } = plan.offsets;
             let trail = if has_transactions(topic) || is_repartition_topic(topic) {
                 let snapshot = Snapshot::new(Arc::new(plan.snapshot.with_deleted_records()));
-                let stored = Plan {
-                    overtaking: None,
-                    offsets: snapshot.start()?..end,
-                    snapshot,
-                    limit: end,
-                    gaps: Vec::new(),
-                    key_search: None,
-                };
+                let offsets = snapshot.start()?..end;
+                let stored = Plan::of(snapshot, offsets, end);
                 reading.add_trail(&stored, stored.offsets.clone(), Earlier::Finished)
             } else {
                 let unread = reading.add_trail(plan, start..start, Earlier::Finished);

@@ -1,5 +1,7 @@
 //! Creates the directories that get data from a source, such as a quarantine.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -8,7 +10,7 @@ use crate::storage::files::access::Access;
 use crate::write::upkeep::destination;
 
 /// Creates a directory for data from the data directories `sources`. It may exist if it is empty. A new
-/// directory is not accessible to users who can't access the first source.
+/// directory is not accessible to users who can't access the first source. Without one, it is private.
 ///
 /// # Errors
 /// If the directory is not empty, or lies inside a data directory.
@@ -16,7 +18,8 @@ pub(crate) fn create_empty_directory(what: &str, path: &Path, sources: &[PathBuf
     check_empty_directory(what, path, sources)?;
     let explain = || format!("{what} {}", path.display());
     if !path.is_dir() {
-        std::fs::create_dir_all(path).with_context(explain)?;
+        let mode = if sources.is_empty() { 0o700 } else { 0o777 };
+        DirBuilder::new().recursive(true).mode(mode).create(path).with_context(explain)?;
         let around = sources.first().map(|source| Access::below_all(source)).transpose();
         around
             .and_then(|access| access.map_or(Ok(()), |access| access.narrow(path)))

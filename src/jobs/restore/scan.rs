@@ -76,15 +76,8 @@ impl Restore<'_> {
             let Part::Unknown(offsets) = part else { return None };
             let plan::Plan { snapshot, limit, .. } = &lane.plan;
             let is_last = offsets.end == lane.plan.offsets.end;
-            let rest = plan::Plan {
-                overtaking: None,
-                snapshot: snapshot.clone(),
-                offsets: offsets.clone(),
-                limit: if is_last { *limit } else { offsets.end },
-                gaps: Vec::new(),
-                key_search: None,
-            };
-            rest.into_piece(index)
+            let limit = if is_last { *limit } else { offsets.end };
+            plan::Plan::of(snapshot.clone(), offsets.clone(), limit).into_piece(index)
         };
         let pieces: Vec<_> = parts.iter().enumerate().filter_map(piece).collect();
         self.observer.begin("planning", pieces.iter().map(|piece| count(&piece.offsets())).sum());

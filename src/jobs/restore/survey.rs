@@ -104,17 +104,7 @@ impl Restore<'_> {
             }
             remarks.faults.extend(planned.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
             remarks.faults.extend(self.add_partition(topic, &planned)?);
-            let piece = |offsets| {
-                plan::Plan {
-                    overtaking: None,
-                    snapshot: planned.snapshot.clone(),
-                    offsets,
-                    limit: NO_END,
-                    gaps: Vec::new(),
-                    key_search: None,
-                }
-                .into_piece(lane)
-            };
+            let piece = |offsets| plan::Plan::of(planned.snapshot.clone(), offsets, NO_END).into_piece(lane);
             for_ids.extend(piece(planned.offsets.clone()).filter(|_| !ids.is_empty()));
             if topic.source.bounds.has_end() {
                 behind_cut.extend(piece(planned.offsets.end..planned.snapshot.end()?));

@@ -14,8 +14,10 @@ use crate::jobs::status::Reading;
 use crate::log::LogError;
 use crate::log::gap::Gap;
 use crate::log::transactions;
+use crate::log::transactions::on_demand::shows_transactions;
 use crate::opened::source::Opened;
 use crate::reader::bounds::Bounds;
+use crate::reader::late_ends;
 use crate::reader::names::Names;
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds;
@@ -40,7 +42,7 @@ pub(crate) fn plan(
     opened.source.begin_scan();
     let mut names = Names::new(opened, request.names)?;
     let views = opened.views_of_all(names.take_new(opened).iter().map(|selected| &*selected.partition))?;
-    let mut faults = Faults::new(Reading::Program, request.on_fault);
+    let mut faults = Faults::new(Reading::Stream, request.on_fault);
     match views.first() {
         Some(view) => faults.add_gaps(view, &names.gaps(opened)),
         None => names.gaps(opened).iter().for_each(|gap| faults.add(gap.to_string())),
@@ -58,7 +60,9 @@ pub(crate) fn plan(
         anyhow::Ok(())
     })?;
     let mut plans = Vec::new();
-    for plan in plan::plan(opened, &all) {
+    let mut planned = plan::plan(opened, &all);
+    late_ends::fix_ends(opened, planned.iter_mut().flatten());
+    for plan in planned {
         let Ok(plan) = plan.inspect_err(|gap| faults.add(gap.to_string())) else { continue };
         faults.add_gaps(&plan.snapshot, &plan.gaps);
         if !plan.offsets.is_empty() {
@@ -88,21 +92,25 @@ pub(crate) fn plan(
 
 fn wanted(opened: &Opened, bounds: &Bounds, view: Arc<PartitionView>) -> anyhow::Result<Wanted> {
     let name = &view.partition.name;
-    let [from, to] = bounds.in_topic(&opened.options, &name.topic)?.of(name);
+    let range = bounds.in_topic(&opened.options, &name.topic)?.of(name);
     let isolation = opened.of_topic(&name.topic).options.isolation;
-    Ok(Wanted { from, to, ..Wanted::all(view, isolation) })
+    Ok(Wanted::between(view, isolation, range))
 }
 
-/// Takes the transactions of a log in a bucket from its indexes, if they are needed. Returns whether it has done so.
+/// Finds all transactions of a stored log, if they are needed. Returns whether they come from its indexes. A log on a disk is scanned
+/// if it has a sign of transactions.
 fn trust_indexes(Wanted { view, isolation, .. }: &Wanted) -> Result<bool, LogError> {
-    if *isolation == Isolation::ReadUncommitted
-        || !view.partition.has_far_files()
-        || view.knows_transactions()
-    {
+    let partition = &view.partition;
+    if *isolation == Isolation::ReadUncommitted || partition.is_live() || view.knows_transactions() {
         return Ok(false);
     }
-    let outcomes = transactions::indexed(&view.partition)?;
-    Ok(outcomes.map(|outcomes| view.assume_transactions(Arc::new(outcomes))).is_some())
+    let may_trust = partition.has_far_files() || !shows_transactions(partition)?;
+    let indexed = if may_trust { transactions::indexed(partition)? } else { None };
+    let is_indexed = indexed.is_some();
+    view.assume_transactions(
+        indexed.map_or_else(|| view.transactions_now(), |outcomes| Ok(Arc::new(outcomes)))?,
+    );
+    Ok(is_indexed)
 }
 
 /// `wholes` has a split for each plan. The partitions are divided side by side, since each may wait for producer snapshots.

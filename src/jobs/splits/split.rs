@@ -16,7 +16,7 @@ use crate::log::transactions::{Aborted, TransactionOutcomes};
 use crate::opened::source::Opened;
 use crate::reader::opening;
 use crate::reader::plan::Plan;
-use crate::units::{LeaderEpoch, Offset, PartitionId, ProducerId, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, PartitionId, Period, ProducerId, TopicPartition};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::Isolation;
 
@@ -30,6 +30,9 @@ pub(crate) struct Split {
     partition: PartitionId,
     pub(crate) from: Offset,
     pub(crate) to: Offset,
+    /// Records with other timestamps are left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::jobs) period: Option<Period>,
     /// About the stored size.
     pub(super) bytes: u64,
     pub(crate) committed: bool,
@@ -84,6 +87,7 @@ impl Split {
             partition,
             from: plan.offsets.start,
             to: plan.offsets.end,
+            period: plan.period,
             bytes: 0,
             first: plan.offsets.start,
             aborted: Vec::new(),
@@ -128,7 +132,7 @@ impl Split {
         ensure!(named == self.source, "the split was planned for {}, not for {named}", self.source);
         ensure!(
             self.committed || opened.of_topic(&self.topic).options.isolation == Isolation::ReadUncommitted,
-            "the split was planned without --committed, so it doesn't know the transactions"
+            "the split was planned with isolation=read_uncommitted, so it doesn't know the transactions"
         );
         if self.committed && self.files.is_some() {
             let outcomes =

@@ -89,7 +89,7 @@ fn plans_of(opened: &Opened, request: &Request<'_>, lanes: &[Lane]) -> anyhow::R
         |lane: &Lane| Ok(Wanted { isolation: Isolation::ReadUncommitted, ..lane.wanted(opened, request)? });
     let plans = plan::plan(opened, &lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?);
     let mut plans = plans.into_iter().collect::<Result<Vec<_>, _>>().map_err(|gap| anyhow!("{gap}"))?;
-    plans.iter_mut().zip(lanes).for_each(|(plan, lane)| lane.narrow(plan));
+    plans.iter_mut().zip(lanes).for_each(|(plan, lane)| lane.narrow(request, plan));
     Ok(plans)
 }
 

@@ -96,37 +96,37 @@ impl Lane {
         let Passing { view, isolation, filter, range } = &self.records;
         let name = &view.partition.name;
         let [from, to] = request.bounds.in_topic(&opened.options, &name.topic)?.of(name);
+        // A pattern may have matched the file after the request was made. Only logs come that way.
+        let is_log = request.files.get(self.file).is_none_or(|file| file.is_log);
         let of_file = match filter {
             Filter::Period(period) if period.from > Period::ALL.from => Some(Bound::Time(period.from)),
             // A lost first segment concerns a file that begins with the log.
-            Filter::Everything
-                if !request.files[self.file].is_log && range.start > view.partition.log_start()? =>
-            {
+            Filter::Everything if !is_log && range.start > view.partition.log_start()? => {
                 Some(Bound::Offset(range.start))
             }
             _ => None,
         };
-        let takes_all = request.condition.takes_all() && request.files[self.file].is_log;
+        let takes_all = request.condition.takes_all() && is_log;
         let few = match request.start {
             _ if !takes_all || request.follows => None,
             Start::After(0) => (request.limit < u64::MAX).then_some(Few::First(request.limit)),
             Start::After(_) => None,
             Start::Last(count) | Start::LastNearby(count) => Some(Few::Last(count)),
         };
-        Ok(Wanted { from: from.or(of_file), to, few, ..Wanted::all(view.clone(), *isolation) })
+        let period = Bound::period([from, to]).into_iter().chain(filter.period()).reduce(Period::within);
+        Ok(Wanted { from: from.or(of_file), to, period, few, ..Wanted::all(view.clone(), *isolation) })
     }
 
-    /// Leaves out the offsets that the file doesn't have.
-    pub(super) fn narrow(&self, plan: &mut Plan) {
+    /// Leaves out the records that the file or the split doesn't have.
+    pub(super) fn narrow(&self, request: &Request<'_>, plan: &mut Plan) {
+        // The offsets of a split are fixed, so its period needs no look-up.
+        plan.period = request.split.map_or(plan.period, |split| split.period);
         let in_file = self.rows().map_or_else(|| self.records.range.clone(), Rows::offsets);
         plan.offsets.start = plan.offsets.start.max(in_file.start);
         // A table finds its own end.
         if self.rows().is_some() || in_file.end < NO_END {
             plan.overtaking = None;
         }
-        if in_file.end < plan.offsets.end {
-            plan.offsets.end = in_file.end;
-            plan.limit = in_file.end;
-        }
+        plan.end_at(in_file.end);
     }
 }

@@ -12,7 +12,7 @@ use crate::query::columns::{RowWriter, Types};
 use crate::query::condition::Condition;
 use crate::reader::work::{InBatch, Order, Work};
 use crate::storage::files::unpacked::UnpackedFiles;
-use crate::units::{Offset, Timestamp};
+use crate::units::{Offset, Period, Timestamp};
 use crate::view::caches::buffers::{Buffer, Buffers};
 use crate::view::caches::spool::{HUGE_BYTES, Spool};
 use crate::view::find::passing::Filter;
@@ -163,7 +163,10 @@ impl Work for RenderWork<'_> {
     fn add(&self, input: InBatch<'_>, out: &mut TurnOutput) -> Result<Option<BatchDamage>, LogError> {
         let lane = &*self.lanes.read()[input.lane];
         let format = if matches!(self.shape, Shape::OfLane) { lane.format } else { Format::Blank };
-        let reader = &input.reader.for_format(format);
+        // The verdict on a table or a key counts the records of the file, whatever their timestamps are.
+        let period = input.reader.period;
+        let counts_all = lane.rows().is_some() || lane.ends_with_record;
+        let reader = &input.reader.for_format(format).during(period.filter(|_| !counts_all));
         let InBatch { batch, position, workspace, .. } = input;
         if format.is_of_batches() && self.is_in_earlier_split(InBatch { reader, workspace, ..input })? {
             return Ok(None);
@@ -180,7 +183,7 @@ impl Work for RenderWork<'_> {
             undo(out);
             reader.visit(batch, &mut workspace.decoder, |records| {
                 is_empty = records.stored().is_empty();
-                let added = self.add_records(lane, format, rows.as_ref(), records, input.end, out);
+                let added = self.add_records(lane, format, rows.as_ref(), records, (input.end, period), out);
                 // A batch shows no record unless all of its records can be read.
                 records.is_readable_to_end();
                 added
@@ -202,7 +205,8 @@ impl Work for RenderWork<'_> {
             true => is_empty && self.split.is_none() && lane.records.filter == Filter::Everything,
             false => damage.is_none() && (batch.header.is_control || self.keeps_aborted_batches),
         };
-        if format.is_of_batches() && (out.hits.len() > hits_before || takes_all && is_kept) {
+        let is_in_time = period.is_none_or(|period| period.contains(batch.header.max_timestamp));
+        if format.is_of_batches() && (out.hits.len() > hits_before || takes_all && is_kept && is_in_time) {
             out.text
                 .push(reader.batch_output(batch, position, workspace)?)
                 .map_err(|error| reader.error(error))?;
@@ -264,7 +268,7 @@ impl RenderWork<'_> {
         format: Format,
         rows: Option<&RowWriter<'_>>,
         records: &mut Visible<'_>,
-        end: Offset,
+        (end, period): (Offset, Option<Period>),
         out: &mut TurnOutput,
     ) -> std::io::Result<()> {
         let renderer = &lane.records.view.renderer;
@@ -285,6 +289,9 @@ impl RenderWork<'_> {
                 break;
             }
             out.records += 1;
+            if period.is_some_and(|period| !period.contains(record.timestamp)) {
+                continue;
+            }
             out.newest = out.newest.max(lane.records.filter.merge_time(record.timestamp));
             out.first_time.get_or_insert(out.newest);
             if chooser.takes(&record) {

@@ -12,6 +12,7 @@ use super::rendering::{RenderWork, Shape, TurnOutput, turn_bytes};
 use super::request::{Request, Start};
 use super::tables::Tables;
 use super::verdict::Verdict;
+use crate::archive::backup::opening::OpenRun;
 use crate::jobs::bookmark::{Bookmark, Step};
 use crate::jobs::faults::Faults;
 use crate::jobs::status::Reading;
@@ -22,6 +23,7 @@ use crate::opened::selected::SelectedFile;
 use crate::opened::source::Opened;
 use crate::opened::topic_gaps;
 use crate::reader::following::{self, Follower};
+use crate::reader::late_ends;
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds::{self, Receiver};
@@ -72,11 +74,7 @@ pub(crate) fn run(
     sink: Sink<'_>,
 ) -> anyhow::Result<Outcome> {
     let Request { files, condition, types, split, .. } = *request;
-    let command = match bookmark {
-        Some(_) => |_| Reading::Bookmark,
-        None if request.is_for_program() => Reading::Program,
-        None => Reading::Stream,
-    };
+    let command = if bookmark.is_some() { Reading::Bookmark } else { Reading::Stream };
     let mut verdict = Verdict::new(Faults::new(command, request.on_fault), request);
     let Lanes { all: mut lanes, failures } = lanes;
     // A bookmark needs all its partitions.
@@ -211,7 +209,7 @@ impl StreamSession<'_> {
     /// With `on_damage=error`, a file ends at its first fault, as in a mount. The positions of a bookmark or a follower must
     /// not pass records that were left out, so there the other partitions go on.
     fn ends_at_faults(&self, lane: &Lane) -> bool {
-        lane.records.view.scope.fail_on_damage && self.bookmark.is_none() && !self.request.follows
+        lane.records.view.scope.stops_at_faults() && self.bookmark.is_none() && !self.request.follows
     }
 
     fn is_endless(&self, lane: &Lane) -> bool {
@@ -221,7 +219,10 @@ impl StreamSession<'_> {
     fn plan(&mut self, lanes: &[Arc<Lane>]) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
         let wanted = |lane: &Arc<Lane>| match self.has_caught_up {
             // A partition that comes later has only new records.
-            true => Ok(Wanted::all(lane.records.view.clone(), lane.records.isolation)),
+            true => {
+                let Wanted { view, isolation, period, .. } = lane.wanted(self.opened, self.request)?;
+                Ok(Wanted { period, ..Wanted::all(view, isolation) })
+            }
             false => lane.wanted(self.opened, self.request),
         };
         let wanted = lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?;
@@ -230,7 +231,12 @@ impl StreamSession<'_> {
             None => plan::plan(self.opened, &wanted),
         };
         for (plan, lane) in plans.iter_mut().zip(lanes) {
-            plan.iter_mut().for_each(|plan| lane.narrow(plan));
+            let Ok(plan) = plan else { continue };
+            lane.narrow(self.request, plan);
+            // Records that are lost with the log's end may have replaced any row, but `head` never comes there.
+            if lane.rows().is_some() && self.request.limit < u64::MAX {
+                plan.gaps.extend(plan.snapshot.gaps_after(&(plan.offsets.start..plan.limit))?);
+            }
         }
         if let Some(key) = self.key_for_index() {
             let of_logs = plans.iter_mut().zip(lanes).filter(|(_, lane)| lane.rows().is_none());
@@ -238,6 +244,7 @@ impl StreamSession<'_> {
         }
         let obeys_start = !self.has_caught_up && self.bookmark.as_ref().is_none_or(Bookmark::is_new);
         if let (Start::Last(count) | Start::LastNearby(count), true) = (self.request.start, obeys_start) {
+            late_ends::fix_ends(self.opened, plans.iter_mut().flatten());
             let search = RenderWork { shape: Shape::Blank, order: Order::Consecutive, ..*self.work };
             let wanted = |plan: &Plan| plan.skips().count_outside(plan.offsets.clone());
             let all = plans.iter().flatten().map(wanted).fold(0, u64::saturating_add);
@@ -292,7 +299,15 @@ impl StreamSession<'_> {
         if !self.request.condition.takes_all() {
             let lanes = self.work.lanes.read();
             let unsearched = topic_gaps::of_search(lanes.iter().map(|lane| &*lane.records.view));
-            unsearched.inspect(|gap| self.opened.views.shared.warnings.add(gap));
+            // The plan of a range says by itself whether that begins before the run.
+            let wants_all = !self.request.bounds.has_start() && self.bookmark.is_none();
+            let lacks_records = |run: &OpenRun| {
+                let mut logs = lanes.iter().filter(|lane| self.request.files[lane.file].is_log);
+                wants_all && logs.any(|lane| run.lacks_older_records(&lane.records.view.partition.name))
+            };
+            let older =
+                self.opened.source.backup().filter(|run| lacks_records(run)).map(|run| run.history_advice());
+            unsearched.iter().chain(&older).for_each(|gap| self.opened.views.shared.warnings.add(gap));
         }
         if let Some(gap) = self.bookmark.as_mut().and_then(Bookmark::take_vanished) {
             self.verdict.faults.add(gap.to_string());

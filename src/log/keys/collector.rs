@@ -6,6 +6,7 @@ use super::entry::{DAMAGE, ENVELOPED, Entry, FRAMED, MISFITS};
 use super::hash::hash;
 use super::keying::{Keying, Misfits};
 use crate::format::batch::{Batch, Decoder, Limits};
+use crate::log::transactions::events::error_of_marker;
 use crate::units::{Offset, Position};
 
 /// Collects the entries of batches.
@@ -35,7 +36,12 @@ impl EntryCollector {
         position_of: impl Fn(Offset) -> Position,
     ) -> io::Result<()> {
         let begun = self.entries.len();
-        if !batch.header.is_control && !self.add_records(keying, batch, decoder, limits, &position_of)? {
+        let is_readable = if batch.header.is_control {
+            error_of_marker(batch, decoder, limits).is_none()
+        } else {
+            self.add_records(keying, batch, decoder, limits, &position_of)?
+        };
+        if !is_readable {
             let first = batch.header.first_known();
             self.entries.truncate(begun);
             self.add_damage(first, position_of(first));

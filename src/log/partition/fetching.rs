@@ -6,10 +6,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::SystemTime;
 
 use roaring::RoaringTreemap;
 
 use crate::log::LogError;
+use crate::log::partition::growth::Growth;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
 use crate::log::source::live::{Detail, KnownCompaction, Lasting, LiveSource, Recheck};
@@ -109,6 +111,14 @@ fn announce_each(wants: &mut dyn Iterator<Item = (&Partition, Range<Offset>)>) {
     );
 }
 
+/// See [`LiveSource::fetch_ahead`].
+pub(crate) fn fetch_ahead(wants: &[(&Partition, Range<Offset>)], bytes: u64) {
+    if let Some(source) = wants.first().and_then(|(first, _)| first.live()) {
+        let wants = wants.iter().map(|(partition, offsets)| (&partition.info, offsets.clone()));
+        source.fetch_ahead(&Vec::from_iter(wants), bytes);
+    }
+}
+
 /// Stops at the first error, since the store may be down. The caller meets the error itself.
 fn side_by_side<T: Sync>(items: impl Iterator<Item = T>, read: impl Fn(&T) -> Result<(), LogError> + Sync) {
     let items: Vec<T> = items.collect();
@@ -121,6 +131,12 @@ impl Partition {
     /// Returns the live cluster that has this partition.
     pub(crate) fn live(&self) -> Option<&dyn LiveSource> {
         self.shared.source.live()
+    }
+
+    /// Returns when the log has grown last. `newest` is the time that its last segment has.
+    pub(crate) fn grown_at(&self, newest: SystemTime) -> SystemTime {
+        let end = self.is_live().then(|| self.known_end()).flatten();
+        end.map_or(newest, |end| Growth::note(&mut self.growth.lock(), end, newest))
     }
 
     /// Makes a live cluster list all that it has fetched.

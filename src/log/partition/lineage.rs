@@ -48,9 +48,23 @@ impl Partition {
             return Ok(false);
         }
         // The segments that stay may reach further now, so nothing that was measured of them holds.
+        self.forget_segments();
+        Ok(true)
+    }
+
+    /// Treats all segments as replaced, since the same batches show other records now. Their open files fail.
+    pub(in crate::log) fn replace_segments(&self) {
+        let _one_at_a_time = self.relist.lock();
+        self.last_listed()
+            .iter()
+            .flat_map(|listed| listed.segments.iter())
+            .for_each(|segment| segment.give_up());
+        self.forget_segments();
+    }
+
+    fn forget_segments(&self) {
         self.retire();
         self.listed.clear();
         self.touch(Offset(i64::MAX));
-        Ok(true)
     }
 }

@@ -120,6 +120,30 @@ impl Partition {
         }))
     }
 
+    /// Returns the fault of the source's archive. It may have taken any segment, together with the files that would tell of it.
+    pub(crate) fn cut_of_archive(&self) -> Option<Gap> {
+        self.shared.cut.lock().clone()
+    }
+
+    /// Like [`Self::lost_start`], for a reader. In a cut archive, only a checkpoint shows that retention has deleted the start.
+    pub(crate) fn start_in_doubt(&self) -> Result<Option<Gap>, LogError> {
+        let lost = self.lost_start()?;
+        let Some(cut) = self.cut_of_archive().filter(|_| lost.is_none()) else { return Ok(lost) };
+        let missing = self.stored_log_start().unwrap_or(Offset(0))..self.first_on_disk()?;
+        Ok((!missing.is_empty()).then(|| cut.with_offsets(missing)))
+    }
+
+    /// Like [`Self::hole_behind`], for a reader. In a cut archive, a lost segment may look like the work of the cleaner.
+    pub(crate) fn hole_in_doubt(&self, segment: &Segment) -> Result<Option<Gap>, LogError> {
+        let hole = self.hole_behind(segment)?;
+        let Some(cut) = self.cut_of_archive().filter(|_| hole.is_none() && !segment.is_active()) else {
+            return Ok(hole);
+        };
+        let end = segment.end()?;
+        let missing = end.next_offset..segment.next_segment_offset();
+        Ok((end.tail == Tail::Clean && !missing.is_empty()).then(|| cut.with_offsets(missing)))
+    }
+
     /// Whether the listing alone points to a hole behind a segment. This reads no file.
     pub(crate) fn is_hole_listed(&self, segment: &Segment) -> bool {
         segment.len == 0 || self.has_lone_index_behind(segment)
@@ -156,7 +180,7 @@ impl Partition {
             return Ok(None);
         }
         // Kafka uploads no compacted topic to a tiered store.
-        let is_known = segment.is_tiered() || cleaned.is_some();
+        let is_known = segment.is_tiered() || cleaned.is_some() || self.cut_of_archive().is_some();
         Ok(Some(if is_known { Cause::Lost } else { Cause::Unexplained }))
     }
 
@@ -185,6 +209,18 @@ impl Partition {
             return Ok(Some(lost));
         }
         self.lost_end_by(|_| Some((self.last_epoch_start()?, names::LEADER_EPOCHS.to_owned())))
+    }
+
+    /// Whether batches may be lost behind the last valid one. An incomplete last batch alone is no loss, since no producer got an
+    /// answer for it.
+    pub(crate) fn may_lack_end(&self) -> Result<bool, LogError> {
+        if let Some(last) = self.segments()?.last() {
+            let is_cut = |note: &Problem| note.kind == Kind::Packed && note.file == last.path;
+            if last.corrupt_end()?.is_some_and(|gap| !gap.is_torn_end()) || self.notes().iter().any(is_cut) {
+                return Ok(true);
+            }
+        }
+        Ok(self.cut_of_archive().is_some() || self.lost_end()?.is_some_and(|gap| gap.is_fault()))
     }
 
     /// Like [`Self::lost_end`], for `verify`, which compares the leader epochs with all batches.
@@ -372,8 +408,14 @@ impl Partition {
 
     /// Whether the data directory is in use, and `path` has changed within `time`.
     fn is_busy(&self, path: &Path, time: Duration) -> bool {
-        let age = files::stat(path).ok().and_then(|stat| stat.state.modified.elapsed().ok());
-        age.is_none_or(|age| age < time) && self.is_in_use()
+        is_younger(path, time) && self.is_in_use()
+    }
+
+    /// Whether the data directory or the last segment has changed within `time`.
+    pub(crate) fn was_written_within(&self, time: Duration) -> Result<bool, LogError> {
+        let segments = self.segments()?;
+        let last = segments.last().map(|last| last.path.as_ref());
+        Ok(self.origin.path().parent().into_iter().chain(last).any(|path| is_younger(path, time)))
     }
 
     fn witnesses(&self) -> Arc<Witnesses> {
@@ -386,6 +428,12 @@ impl Partition {
         *self.witnesses.lock() = version.map(|version| (version, witnesses.clone()));
         witnesses
     }
+}
+
+/// A file of unknown age counts as young.
+fn is_younger(path: &Path, time: Duration) -> bool {
+    let age = files::stat(path).ok().and_then(|stat| stat.state.modified.elapsed().ok());
+    age.is_none_or(|age| age < time)
 }
 
 fn unreadable(checkpoint: &CheckpointFile, cause: Cause, consequence: &str) -> Option<Gap> {

@@ -49,6 +49,11 @@ impl LastFileState {
         self.was_cut
     }
 
+    /// Makes the file count as cut, although its bytes are the same.
+    pub(in crate::log) const fn give_up(&mut self) {
+        self.was_cut = true;
+    }
+
     /// Whether the file was opened before.
     pub(in crate::log) const fn is_known(&self) -> bool {
         self.changed.is_some()

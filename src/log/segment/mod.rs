@@ -43,6 +43,7 @@ use crate::format::index::{AbortedTxn, TxnIndex};
 use crate::format::names::{FileType, PackedSegment, TieredFile};
 use crate::log::LogError;
 use crate::log::batches::scan::{BatchHead, LastBatchRead, Scanner, Start, Step, Tail};
+use crate::log::gap::Gap;
 use crate::log::listed::SharedSource;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::facts::Facts;
@@ -313,6 +314,11 @@ impl Segment {
         Some(Problem::of_damage(&self.path, tail.damage()?, kind))
     }
 
+    /// Returns the corrupt bytes behind the last valid batch.
+    pub(crate) fn corrupt_end(&self) -> Result<Option<Gap>, LogError> {
+        Ok(self.problem_of_tail(self.start(), &self.end()?.tail).and_then(Gap::of_damage))
+    }
+
     /// Whether the file is unchanged, or has only grown.
     fn goes_on(&self, file: &LogFile, state: &FileState, file_state: &mut LastFileState) -> bool {
         let last_read = || *self.last_read.get()?.lock();
@@ -343,6 +349,11 @@ impl Segment {
     /// timestamp.
     pub fn known_largest(&self) -> Option<Option<Timestamp>> {
         self.facts()?.largest.get().copied()
+    }
+
+    /// Makes all further reads fail, as if the file were replaced.
+    pub(in crate::log) fn give_up(&self) {
+        self.file_state.lock().give_up();
     }
 
     /// Whether the file is known to be truncated or replaced.

@@ -35,6 +35,9 @@ pub trait LiveSource {
     /// Begins to fetch offsets that will be read side by side.
     fn announce(&self, wants: &[(&PartitionInfo, Range<Offset>)]);
 
+    /// Begins to fetch about so many bytes of each range, for readers that are already under way.
+    fn fetch_ahead(&self, wants: &[(&PartitionInfo, Range<Offset>)], bytes: u64);
+
     /// Begins to request a detail of all these partitions.
     fn look_at_all(&self, partitions: &[&PartitionInfo], detail: Detail);
 
@@ -43,6 +46,12 @@ pub trait LiveSource {
     /// # Errors
     /// If the source doesn't answer.
     fn confirm_end(&self, partition: &PartitionInfo) -> Result<(), LogError>;
+
+    /// Checks that the source still lets this process read the topic of these partitions, if it may have cached records of them.
+    ///
+    /// # Errors
+    /// If the source refuses. In an outage, its last answer counts.
+    fn check_permission(&self, partitions: &[&PartitionInfo]) -> Result<(), LogError>;
 
     /// Makes the next [`Self::confirm_end`] ask the source, even if its last answer is recent.
     fn forget_end(&self, partition: &PartitionInfo);
@@ -67,7 +76,7 @@ pub trait LiveSource {
     /// Says that all records must come from the source itself, and that none may stay in the cache.
     fn bypass_cache(&self);
 
-    /// Forgets the fetched segments within these offsets, since their reader has passed them. The cache keeps their files.
+    /// Forgets the fetched segments within these offsets, since their reader has passed them. With `cache=on`, their files stay.
     fn release(&self, partition: &PartitionInfo, offsets: Range<Offset>);
 
     /// Returns the probable length of a segment, without fetching it.

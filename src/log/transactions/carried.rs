@@ -41,11 +41,8 @@ pub(crate) fn open_at_end(
     budget: u64,
 ) -> Result<Option<TransactionOutcomes>, LogError> {
     let segments = partition.segments()?;
-    let Some(directory) = segments.last().and_then(|active| active.path.parent()) else { return Ok(None) };
+    let Some((offset, entries)) = newest_snapshot(partition)? else { return Ok(None) };
     let end = partition.log_end()?;
-    let mut earlier = snapshots(directory).into_iter().rev().filter(|at| *at <= end);
-    let newest = earlier.find_map(|at| Some((at, snapshot_entries(directory, at)?)));
-    let Some((offset, entries)) = newest else { return Ok(None) };
     let floor = segments.first().map_or(Offset(0), |first| first.min_offset());
     let mut decided = TransactionOutcomes::with(entries.iter().filter_map(open), floor);
     decided.scanned_to = end;
@@ -62,6 +59,26 @@ pub(crate) fn open_at_end(
         scanned.apply_to(&mut decided);
     }
     Ok(Some(decided))
+}
+
+/// Whether the last batch or the newest producer snapshot of a log in files shows that it has transactions.
+pub(crate) fn has_markers(partition: &Partition) -> bool {
+    let Some(directory) = partition.origin.directory() else { return false };
+    let last = partition.log_end().and_then(|end| partition.find(end.plus(-1)));
+    let newest = || snapshots(directory).into_iter().rev().find_map(|at| snapshot_entries(directory, at));
+    last.is_ok_and(|last| last.is_some_and(|batch| batch.header.is_transactional))
+        || newest().is_some_and(|entries| entries.iter().any(|entry| entry.coordinator_epoch >= 0))
+}
+
+/// Returns the offset and the entries of the newest sound producer snapshot that doesn't lie behind the log.
+pub(super) fn newest_snapshot(
+    partition: &Partition,
+) -> Result<Option<(Offset, Vec<ProducerEntry>)>, LogError> {
+    let segments = partition.segments()?;
+    let Some(directory) = segments.last().and_then(|active| active.path.parent()) else { return Ok(None) };
+    let end = partition.log_end()?;
+    let mut earlier = snapshots(directory).into_iter().rev().filter(|at| *at <= end);
+    Ok(earlier.find_map(|at| Some((at, snapshot_entries(directory, at)?))))
 }
 
 pub(super) fn open(entry: &ProducerEntry) -> Option<OpenTxn> {

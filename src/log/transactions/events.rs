@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use zerocopy::byteorder::big_endian::{I16, I64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use crate::format::batch::{Batch, Decoder, Limits};
+use crate::format::batch::{Batch, BatchError, Decoder, Limits};
 use crate::format::control::ControlType;
 use crate::units::{Offset, ProducerId, Timestamp};
 
@@ -62,6 +62,18 @@ impl TxnEvent {
     }
 }
 
+/// Returns why a control batch can't be read, although its checksum is right. Its marker counts as lost.
+pub(crate) fn error_of_marker(
+    batch: &Batch<'_>,
+    decoder: &mut Decoder,
+    limits: &Limits,
+) -> Option<BatchError> {
+    if !batch.header.is_control {
+        return None;
+    }
+    batch.records(decoder, limits).and_then(|mut records| records.next().transpose()).err()
+}
+
 /// The events in a part of a log. Events of the same producer are in order.
 #[derive(Debug, Clone, Default)]
 pub struct TxnEvents {
@@ -97,6 +109,11 @@ impl TxnEvents {
         }
     }
 
+    /// Whether a transaction of this producer has ended in this part of the log.
+    pub(crate) fn has_marker(&self, producer: ProducerId) -> bool {
+        self.producers.get(&producer).is_some_and(|txn| txn.has_marker)
+    }
+
     /// Adds the events of the following part of the log.
     pub fn extend(&mut self, later: &Self) {
         later.iter().for_each(|event| self.add(event));
@@ -104,9 +121,14 @@ impl TxnEvents {
 
     /// The events. Those of the same producer are in order.
     pub fn iter(&self) -> impl Iterator<Item = TxnEvent> {
+        self.kept.iter().copied().chain(self.open())
+    }
+
+    /// The first batch of each transaction whose marker lies behind this part, in order.
+    pub(crate) fn open(&self) -> Vec<TxnEvent> {
         let mut open: Vec<_> = self.producers.values().filter_map(|txn| txn.open).collect();
         open.sort_unstable_by_key(|event| (event.offset, event.producer));
-        self.kept.iter().copied().chain(open)
+        open
     }
 
     /// The offset at which the open transaction of `producer` begins, if it begins in this part.

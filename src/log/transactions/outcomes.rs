@@ -47,6 +47,16 @@ pub struct OpenTxn {
     pub since: Timestamp,
 }
 
+/// The state of the transaction that a batch belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Committed,
+    Aborted,
+    Open,
+    /// No marker can be trusted, since the right one may be lost. Its batches are a fault.
+    Unknown,
+}
+
 /// The finished and open transactions of a partition at one time.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionOutcomes {
@@ -144,11 +154,33 @@ impl TransactionOutcomes {
         self.cut.has(producer, offset) || self.has_abort_marker(producer, offset)
     }
 
+    /// Returns the outcome of the transactional batch of `producer` at `offset`, which the scan must have passed.
+    pub(crate) fn of(&self, producer: ProducerId, offset: Offset) -> Outcome {
+        if self.is_aborted(producer, offset) {
+            Outcome::Aborted
+        } else if self.open.get(&producer).is_some_and(|txn| txn.first <= offset) {
+            Outcome::Open
+        } else {
+            Outcome::Committed
+        }
+    }
+
+    /// Adds a transaction that a reader has found open. One that is known may begin earlier.
+    pub(super) fn note_open(&mut self, txn: OpenTxn) {
+        let known = self.open.entry(txn.producer).or_insert(txn);
+        known.first = known.first.min(txn.first);
+    }
+
     fn has_abort_marker(&self, producer: ProducerId, offset: Offset) -> bool {
-        self.aborted.get(&producer).is_some_and(|ranges| {
-            let after = ranges.partition_point(|(first, _)| *first <= offset);
-            after.checked_sub(1).and_then(|at| ranges.get(at)).is_some_and(|(_, last)| offset <= *last)
-        })
+        self.abort_marker(producer, offset).is_some()
+    }
+
+    /// Returns the offset of the marker that aborts the batch of `producer` at `offset`.
+    fn abort_marker(&self, producer: ProducerId, offset: Offset) -> Option<Offset> {
+        let ranges = self.aborted.get(&producer)?;
+        let after = ranges.partition_point(|(first, _)| *first <= offset);
+        let (_, last) = ranges.get(after.checked_sub(1)?)?;
+        (offset <= *last).then_some(*last)
     }
 
     /// The aborted transactions that overlap with the offsets `from` to `to`, sorted by their markers.
@@ -194,6 +226,21 @@ impl TransactionOutcomes {
             }
         }
         doubts
+    }
+
+    /// Whether a gap may have had the marker that commits the batch of `producer` at `offset`.
+    pub(super) fn is_in_doubt(&self, producer: ProducerId, offset: Offset) -> bool {
+        let Some(gap) = self.gaps.range(offset.next()..).next() else { return false };
+        self.abort_marker(producer, offset)
+            .map_or_else(|| self.of(producer, offset) == Outcome::Open, |marker| *gap <= marker)
+    }
+
+    /// Like [`Self::of`], for a reader that has to fail at a batch which only the loss of a marker may hide.
+    pub(crate) fn proven(&self, producer: ProducerId, offset: Offset) -> Outcome {
+        match self.of(producer, offset) {
+            Outcome::Aborted if self.is_in_doubt(producer, offset) => Outcome::Unknown,
+            outcome => outcome,
+        }
     }
 
     pub(super) fn note_gap(&mut self, gap: Offset) {

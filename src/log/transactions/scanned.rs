@@ -19,7 +19,7 @@ use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::segment::Segment;
 use crate::log::sidecar::{Sidecars, open_if_final};
-use crate::log::transactions::events::{TxnEvent, TxnEventKind, TxnEvents};
+use crate::log::transactions::events::{TxnEvent, TxnEventKind, TxnEvents, error_of_marker};
 use crate::log::transactions::outcomes::TransactionOutcomes;
 use crate::units::{Offset, Position};
 
@@ -94,10 +94,16 @@ pub(super) fn from(segment: &Arc<Segment>, start: Start) -> Result<(Scanned, boo
     let mut index: Option<Vec<AbortedTxn>> = None;
     let mut expected = start.expected;
     let mut before_gaps = Vec::new();
+    let mut is_after_bad_marker = false;
     let is_clean = loop {
-        let is_after_damage = scanner.at().context.is_after_damage;
+        let is_after_damage = scanner.at().context.is_after_damage || is_after_bad_marker;
         match scanner.step().map_err(|error| segment.error(error))? {
             Step::Batch { batch, .. } => {
+                is_after_bad_marker = error_of_marker(&batch, &mut decoder, &segment.limits()).is_some();
+                if is_after_bad_marker {
+                    index.get_or_insert_with(|| segment.aborted_transactions());
+                    continue;
+                }
                 if let Some(index) = &index {
                     add_lost(index, segment, (expected, batch.header.first_known()), &mut events);
                 }
@@ -117,30 +123,29 @@ pub(super) fn from(segment: &Arc<Segment>, start: Start) -> Result<(Scanned, boo
         }
     };
     // Don't do this for an active segment: its next markers may not be written yet. If it is sealed during the scan, it is scanned
-    // again later.
-    let lost = if is_clean || !start.is_sealed() { Vec::new() } else { segment.aborted_transactions() };
+    // again later. A marker that can't be read is complete, so it is lost there too.
+    let has_ended = start.is_sealed() || is_after_bad_marker;
+    let lost = if is_clean || !has_ended { Vec::new() } else { segment.aborted_transactions() };
     add_lost(&lost, segment, (expected, start.next_segment_offset), &mut events);
-    if !is_clean && start.is_sealed() && expected < start.next_segment_offset {
+    if !is_clean && has_ended && expected < start.next_segment_offset {
         before_gaps.push((lacks_indexes(segment).then(|| std::mem::take(&mut events)), expected));
     }
     Ok((Scanned { before_gaps, events, at: scanner.at() }, is_clean))
 }
 
-/// Whether the indexes of a segment were not kept. Otherwise a missing transaction index means that nothing was aborted.
+/// Whether the indexes of a segment were not kept or fetched. Otherwise a missing transaction index means that nothing was aborted.
 pub(crate) fn lacks_indexes(segment: &Segment) -> bool {
     let indexes = [FileType::TxnIndex, FileType::OffsetIndex];
-    segment.has_files_beside() && indexes.into_iter().all(|index| segment.open_beside(index).is_none())
+    !segment.has_files_beside() || indexes.into_iter().all(|index| segment.open_beside(index).is_none())
 }
 
 /// Adds ABORT markers that were lost in damage, with offsets from `gap.0` to below `gap.1`. Index entries that contradict the log are
 /// ignored.
 fn add_lost(index: &[AbortedTxn], segment: &Segment, gap: (Offset, Offset), events: &mut TxnEvents) {
     for entry in index.iter().filter(|entry| entry.last_offset >= gap.0 && entry.last_offset < gap.1) {
-        let agrees = match events.open_since(entry.producer_id) {
-            Some(since) => since == entry.first_offset,
-            None => entry.first_offset < segment.min_offset(),
-        };
-        if agrees {
+        // A transaction of an earlier segment may have more batches in this one.
+        let is_carried = entry.first_offset < segment.min_offset() && !events.has_marker(entry.producer_id);
+        if is_carried || events.open_since(entry.producer_id) == Some(entry.first_offset) {
             events.add(event_of(entry, TxnEventKind::Abort, entry.last_offset));
         }
     }

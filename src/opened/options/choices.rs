@@ -74,22 +74,13 @@ choice! {
 }
 
 choice! {
-    /// What happens when a read reaches a damaged batch.
-    OnDamage {
-        /// The read goes on at the next batch with a valid checksum.
-        #[default]
-        Skip = "skip",
-        /// The read fails with an I/O error.
-        Error = "error",
-    }
-}
-
-choice! {
-    /// How far a live cluster is read for the records of a period in `by-time`. `Exact` also scans the segments on a disk that their
-    /// time indexes would rule out.
+    /// How far a cluster or a bucket is searched for the late records of a period. `Exact` also scans the segments on a disk that
+    /// their time indexes would rule out.
     ByTime {
-        /// Until the records are later than the period. `problems` names the offsets that were not searched.
+        /// 64 MiB beyond the period. It is a fault if records are seen to arrive later than that.
         #[default]
+        Far = "far",
+        /// 256 KiB beyond the period. `problems` names the offsets that were not searched.
         Near = "near",
         /// To the end of the log, since a late record may be anywhere.
         Exact = "exact",
@@ -193,8 +184,10 @@ impl CleanupPolicy {
 choice! {
     /// Whether later processes find what this one has fetched and measured.
     Cache {
-        /// It is kept in `cache_dir`.
+        /// Measurements and indexes are kept in `cache_dir`. Records end with the process.
         #[default]
+        Sizes = "sizes",
+        /// Records are kept there too.
         On = "on",
         /// Nothing outlives the process.
         Off = "off",

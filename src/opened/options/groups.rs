@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::format::key_hash::KeyHash;
 use crate::opened::options::choices::{Cache, Passthrough};
 use crate::storage::cache::contents;
+use crate::storage::cache::room::{Lifetime, Room};
 use crate::storage::files::page_cache;
-use crate::storage::files::unpacked::Room;
 use crate::write::upkeep::compaction;
 
 /// The limits and the ways of reading.
@@ -63,7 +63,7 @@ pub struct AppendOptions {
 /// The place and the limits of the disk cache.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CacheOptions {
-    /// Whether `directory` is used.
+    /// What stays in `directory`.
     pub mode: Cache,
     /// Where measurements and fetched records are saved; by default the user's cache directory.
     pub directory: Option<PathBuf>,
@@ -99,15 +99,19 @@ pub enum Access {
 impl CacheOptions {
     /// Returns where segments may be unpacked: in the cache's directory, or in the system's temporary directory.
     pub(crate) fn unpack_room(&self) -> Room {
-        Room { directories: self.directories(), limit_bytes: self.unpack_limit_bytes }
+        let lifetime = match self.mode {
+            Cache::On => Lifetime::Lasting,
+            Cache::Sizes | Cache::Off => Lifetime::Process { max_age: self.max_age },
+        };
+        Room { directories: self.directories(), limit_bytes: self.unpack_limit_bytes, lifetime }
     }
 
     /// Returns the directory, unless the cache is off.
     pub(crate) fn used_directory(&self) -> Option<&Path> {
-        self.directory.as_deref().filter(|_| self.mode == Cache::On)
+        self.directory.as_deref().filter(|_| self.mode != Cache::Off)
     }
 
-    /// Deletes the fetched records that were not used for `max_age`, also while the cache is off.
+    /// Deletes the fetched records that were not used for `max_age`, whichever process has left them.
     pub(crate) fn expire(&self) {
         let Some(directory) = &self.directory else { return };
         if let Err(error) = contents::expire(directory, self.max_age) {
@@ -117,7 +121,9 @@ impl CacheOptions {
 
     pub(super) fn directories(&self) -> Vec<PathBuf> {
         match self.mode {
-            Cache::On => self.directory.iter().cloned().chain([std::env::temp_dir()]).collect(),
+            Cache::Sizes | Cache::On => {
+                self.directory.iter().cloned().chain([std::env::temp_dir()]).collect()
+            }
             Cache::Off => Vec::new(),
         }
     }
@@ -160,7 +166,7 @@ impl Default for AppendOptions {
 impl Default for CacheOptions {
     fn default() -> Self {
         Self {
-            mode: Cache::On,
+            mode: Cache::default(),
             directory: None,
             max_age: Duration::from_secs(24 * 3600),
             limit_bytes: 1 << 30,

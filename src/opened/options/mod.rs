@@ -30,10 +30,10 @@ use crate::opened::time_names::Clock;
 use crate::opened::typed_times::argument;
 use crate::units::Timestamp;
 use crate::view::formats::format::Formats;
-pub use crate::view::scope::Isolation;
+pub use crate::view::scope::{Isolation, OnDamage};
 pub use choices::{
-    ByTime, Cache, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, Passthrough,
-    TimestampType, UpTo,
+    ByTime, Cache, CleanupPolicy, CompressionType, From, Listing, Partitioner, Passthrough, TimestampType,
+    UpTo,
 };
 pub use groups::{Access, AppendOptions, CacheOptions, ReadOptions, SharingOptions};
 
@@ -64,6 +64,8 @@ pub struct Options {
     pub archives: ArchiveOptions,
     /// The time limit of a request to a live cluster, a registry or a bucket, with all its repetitions.
     pub cluster_timeout: Option<Duration>,
+    /// Makes `on_damage=report` fail at a fault. It is set if the readers see no exit code, as in a mount.
+    pub stops_at_faults: bool,
 }
 
 impl Options {
@@ -112,8 +114,9 @@ impl Options {
     ) -> Result<Catalog, LogError> {
         self.check_schemas()?;
         let cluster = self.cluster_settings(spec)?;
-        if cluster.as_ref().is_some_and(|settings| settings.reads_committed) {
-            self.topic.isolation.get_or_insert(Isolation::ReadCommitted);
+        if let Some(reads_committed) = cluster.as_ref().and_then(|settings| settings.reads_committed) {
+            let level = if reads_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+            self.topic.isolation.get_or_insert(level);
         }
         let source = Catalog::open_with(spec, cluster, self.of_source(), archives)?;
         if source.backup().is_none() {
@@ -167,6 +170,7 @@ impl Default for Options {
             client: ClientOptions::default(),
             archives: ArchiveOptions::default(),
             cluster_timeout: None,
+            stops_at_faults: false,
         }
     }
 }

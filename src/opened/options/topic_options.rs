@@ -10,11 +10,12 @@ use jiff::tz::TimeZone;
 
 use crate::decode::AvroJson;
 use crate::opened::options::choices::{
-    ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, TimestampType, UpTo,
+    ByTime, CleanupPolicy, CompressionType, From, Listing, Partitioner, TimestampType, UpTo,
 };
 use crate::opened::options::config_value::{ConfigValue, NoValue};
+use crate::view::formats::csv::Guard;
 use crate::view::formats::encoding::Encoding;
-use crate::view::scope::Isolation;
+use crate::view::scope::{Isolation, OnDamage};
 use crate::write::append::config::LogConfig;
 use crate::write::upkeep::policy::{Policy, Ratio};
 
@@ -125,8 +126,8 @@ topic_options! {
     readable: bool = false,
     /// The time zone of names in `by-time`, and of times that are formatted for people.
     timezone: TimeZone = TimeZone::UTC,
-    /// Whether `.csv` protects values that a spreadsheet would run as a formula.
-    csv_formulas_as_text: bool = false,
+    /// Which values `.csv` marks as text, so that a spreadsheet doesn't run them.
+    csv_guard: Guard = Guard::default(),
     /// Whether `by-key` lists the keys.
     by_key_listed: bool = false,
     /// How appended batches are compressed.

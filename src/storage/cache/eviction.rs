@@ -8,8 +8,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rustix::fs::{StatVfs, statvfs};
+use rustix::fs::statvfs;
 
+use crate::storage::cache::room::free_in;
 use crate::storage::error::LogError;
 
 /// The extension of files with batches.
@@ -142,12 +143,6 @@ fn find_files(directory: &Path, content: Content, found: &mut Listing) {
             found.files.push(CachedFile { used, len, path });
         }
     }
-}
-
-/// Returns the space that an ordinary user can still fill. `None` if the file system doesn't report its size.
-pub(super) fn free_in(space: rustix::io::Result<StatVfs>) -> Option<u64> {
-    let space = space.ok().filter(|space| space.f_blocks > 0)?;
-    Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::process::{Resource, getrlimit};
 
@@ -30,6 +30,8 @@ pub(crate) enum Place {
         file: Arc<File>,
         position: u64,
         reserved: u64,
+        /// When it was read or written last.
+        used: Mutex<Instant>,
     },
     Memory {
         bytes: RwLock<Bytes>,
@@ -81,7 +83,10 @@ impl Place {
     pub(crate) fn read(&self, buffer: &mut [u8], at: u64) -> io::Result<bool> {
         let read = match self {
             Self::File(file) => read_full(file, buffer, at),
-            Self::Spool { file, position, .. } => read_full(&**file, buffer, position + at),
+            Self::Spool { file, position, used, .. } => {
+                *used.lock() = Instant::now();
+                read_full(&**file, buffer, position + at)
+            }
             Self::Memory { bytes, .. } => {
                 bytes.read().get(usize::try_from(at).unwrap_or(usize::MAX)..).unwrap_or_default().read(buffer)
             }
@@ -93,7 +98,8 @@ impl Place {
     pub(super) fn append(&self, new: &[u8], len: u64) -> io::Result<()> {
         let end = len + new.len() as u64;
         match self {
-            Self::Spool { file, position, reserved } if end <= *reserved => {
+            Self::Spool { file, position, reserved, used } if end <= *reserved => {
+                *used.lock() = Instant::now();
                 write_at(file, new, position + len)
             }
             Self::Memory { bytes, reserved } if end <= *reserved && bytes.read().len() as u64 == len => {
@@ -110,7 +116,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        if let Self::Spool { file, position, reserved: reserved @ 1.. } = self {
+        if let Self::Spool { file, position, reserved: reserved @ 1.., .. } = self {
             let free = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
             let _ = fallocate(&**file, free, *position, *reserved);
         }
@@ -119,7 +125,20 @@ impl Drop for Place {
 
 impl Places {
     pub(super) fn remove(&mut self, place: &Arc<Place>) {
-        self.kept.retain(|(kept, _)| !Arc::ptr_eq(kept, place));
+        self.retain(|kept| !Arc::ptr_eq(kept, place));
+    }
+
+    /// Frees the places whose entries were dropped, or that were not used for `max_age`. Returns the bytes of the others.
+    pub(super) fn free_unused(&mut self, max_age: Duration) -> u64 {
+        let now = Instant::now();
+        let is_old =
+            |place: &Place| matches!(place, Place::Spool { used, .. } if now - *used.lock() >= max_age);
+        self.retain(|kept| Arc::weak_count(kept) > 0 && !is_old(kept));
+        self.bytes
+    }
+
+    fn retain(&mut self, stays: impl Fn(&Arc<Place>) -> bool) {
+        self.kept.retain(|(kept, _)| stays(kept));
         self.bytes = self.kept.iter().map(|(_, len)| len).sum();
     }
 

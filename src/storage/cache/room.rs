@@ -5,8 +5,12 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::fs::{MemfdFlags, StatVfs, fstatvfs, memfd_create};
+
+/// A disk with less free space counts as full.
+const MIN_FREE_BYTES: u64 = 16 << 20;
 
 /// Where fetched and unpacked segments are stored.
 #[derive(Debug, Clone)]
@@ -16,15 +20,27 @@ pub struct Room {
     pub directories: Vec<PathBuf>,
     /// The largest total size in bytes.
     pub limit_bytes: u64,
+    /// How long fetched records stay.
+    pub lifetime: Lifetime,
+}
+
+/// How long the cache keeps fetched records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lifetime {
+    /// Their files have no name. They go with the process, or when they were not read for `max_age`.
+    Process { max_age: Duration },
+    /// Their files have names, so later processes find them.
+    Lasting,
 }
 
 impl Default for Room {
     fn default() -> Self {
-        Self { directories: vec![std::env::temp_dir()], limit_bytes: 8 << 30 }
+        let lifetime = Lifetime::Process { max_age: Duration::MAX };
+        Self { directories: vec![std::env::temp_dir()], limit_bytes: 8 << 30, lifetime }
     }
 }
 
-/// Creates a file without a name in the first directory that takes it. The system removes it when it is closed, even after a crash.
+/// Creates a file without a name in the first directory that takes it, and whose disk is not full. The system removes it when it is closed, even after a crash.
 ///
 /// Without a directory, the one for temporary files takes it, or else the memory.
 pub(crate) fn nameless_in(directories: &[PathBuf]) -> io::Result<File> {
@@ -34,9 +50,21 @@ pub(crate) fn nameless_in(directories: &[PathBuf]) -> io::Result<File> {
     };
     let file = others
         .iter()
-        .find_map(|directory| create_nameless(directory).ok())
+        .find_map(|directory| nameless_with_space(directory))
         .map_or_else(|| create_nameless(last), Ok);
     file.map_err(|error| io::Error::new(error.kind(), format!("in {}: {error}", last.display())))
+}
+
+/// Creates a file without a name, unless the directory refuses it or its disk is full.
+pub(super) fn nameless_with_space(directory: &Path) -> Option<File> {
+    let has_space = |file: &File| free_in(fstatvfs(file)).is_none_or(|free| free >= MIN_FREE_BYTES);
+    create_nameless(directory).ok().filter(has_space)
+}
+
+/// Returns the space that an ordinary user can still fill. `None` if the file system doesn't report its size.
+pub(super) fn free_in(space: rustix::io::Result<StatVfs>) -> Option<u64> {
+    let space = space.ok().filter(|space| space.f_blocks > 0)?;
+    Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
 fn create_nameless(directory: &Path) -> io::Result<File> {

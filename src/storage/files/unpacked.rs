@@ -328,7 +328,11 @@ mod tests {
     }
 
     fn files(directory: &Path, limit_bytes: u64) -> UnpackedFiles {
-        UnpackedFiles::new(Room { directories: vec![directory.join("cache")], limit_bytes })
+        UnpackedFiles::new(Room {
+            directories: vec![directory.join("cache")],
+            limit_bytes,
+            ..Room::default()
+        })
     }
 
     #[test]
@@ -403,7 +407,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (path, id) = gz(dir.path(), "a", b"bytes");
         let directories = vec![path.join("no-directory"), dir.path().to_owned()];
-        let files = UnpackedFiles::new(Room { directories, limit_bytes: 5 });
+        let files = UnpackedFiles::new(Room { directories, limit_bytes: 5, ..Room::default() });
         assert_eq!(contents(&files.get(&path, id, Packing::Gzip).unwrap()), b"bytes");
     }
 }

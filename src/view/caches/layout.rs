@@ -36,7 +36,7 @@ pub const RECORD_WEIGHT: u64 = 96;
 /// The weight of a batch without its records. It covers most of the batch's line in a dump.
 pub const BATCH_WEIGHT: u64 = 224;
 
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// A block of consecutive batches in a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, FromBytes, IntoBytes, Immutable, KnownLayout, Unaligned)]

@@ -469,7 +469,7 @@ mod tests {
     /// Returns an empty cache with its directory for files.
     fn blocks(limit_bytes: u64) -> (RenderedBlocks, tempfile::TempDir) {
         let directory = tempfile::tempdir().unwrap();
-        let room = Room { directories: vec![directory.path().to_owned()], limit_bytes };
+        let room = Room { directories: vec![directory.path().to_owned()], limit_bytes, ..Room::default() };
         let blocks = RenderedBlocks::new(Buffers::default(), Arc::new(UnpackedFiles::new(room)));
         blocks.blocks.lock().in_use = Duration::MAX;
         (blocks, directory)

@@ -146,9 +146,11 @@ impl SegmentMap {
         VisibleRecords { count: blocks.last().map_or(0, Block::records_end), times }
     }
 
-    /// Whether the segment is sealed and ends with damage, as far as it is measured.
+    /// Whether the segment ends with damage, as far as it is measured. Unreadable bytes at the end of an active segment may be a
+    /// batch that is being written. A whole batch that is left out is damage there too.
     pub fn ends_damaged(&self) -> bool {
-        self.measured.read().ended.is_some_and(|ended| ended.unreadable && ended.at.is_sealed())
+        let measured = self.measured.read();
+        measured.ended.is_some_and(|ended| measured.after_damage || ended.unreadable && ended.at.is_sealed())
     }
 
     /// Whether the measured part has damage.

@@ -185,7 +185,8 @@ mod tests {
             [(0, true), (5 * PIECE_BYTES as u64 / 2, false), (u64::MAX / 2, false)]
         {
             let directory = tempfile::tempdir().unwrap();
-            let room = Room { directories: vec![directory.path().to_owned()], limit_bytes };
+            let room =
+                Room { directories: vec![directory.path().to_owned()], limit_bytes, ..Room::default() };
             let mut spool = Spool::in_file(Arc::new(UnpackedFiles::new(room)));
             bytes.chunks(300_000).for_each(|chunk| spool.push(chunk).unwrap());
             let (len, mut scratch) = (spool.len(), Vec::new());

@@ -14,12 +14,13 @@ use crate::view::caches::segment_map::{MeasuredBlocks, MeasuredEnd, SegmentMap};
 use crate::view::files::early_output::EarlyOutput;
 use crate::view::files::frontier::{Frontier, STEP_BYTES};
 use crate::view::files::render::Edge;
+use crate::view::files::saved::Lookahead;
 use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::scan::Scan;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::Unprepared;
-use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
+use crate::view::scope::{CHEAP_BYTES, FETCH_COST, Isolation};
 
 /// Decoding fewer bytes of a segment isn't worth starting a thread.
 const PARALLEL_RENDER_BYTES: u64 = 256 * 1024;
@@ -48,9 +49,10 @@ impl PartitionView {
     pub fn measure_segment(
         self: &Arc<Self>,
         segment: &Arc<Segment>,
+        isolation: Isolation,
         formats: &[Format],
     ) -> Result<(), LogError> {
-        let snapshot = Snapshot::new(self.clone()).in_background(true);
+        let snapshot = self.snapshot(isolation)?.in_background(true);
         let map = snapshot.segment_map(segment);
         formats.iter().try_for_each(|format| map.measure_until(&snapshot, *format, Goal::End))?;
         snapshot.times(segment).map(drop)
@@ -68,9 +70,7 @@ impl Snapshot {
         let map = Arc::new(SegmentMap::new(segment.clone(), segment.start(), self.isolation()));
         maps.push(key, map.clone());
         drop(maps);
-        if !self.scans_nearby() {
-            map.load(self);
-        }
+        map.load(self, Lookahead::IfLocal);
         map
     }
 
@@ -205,7 +205,8 @@ impl SegmentMap {
             let is_judged =
                 !ended.unreadable || ended.at.next_segment_offset == self.segment.next_segment_offset();
             let is_same = ended.len >= len && ended.bound == bound && ended.version >= version;
-            ended.bound > bound || is_same && is_judged
+            // Without a bound, the end was that of the file. The first open transaction may have come since.
+            (ended.bound > bound && ended.bound < Offset(i64::MAX)) || is_same && is_judged
         })
     }
 
@@ -278,7 +279,7 @@ impl SegmentMap {
         }
         let version = self.segment.version();
         let Reopened { start, after_damage, index } = self.reopen(next_segment_offset);
-        snapshot.problems.forget_from(&self.segment, start.position);
+        snapshot.problems.forget_from(&self.segment, start.position, snapshot.isolation());
         let reader = snapshot
             .reader_of_blocks(&self.segment, format)?
             .noting_schemas(&self.schemas)

@@ -28,7 +28,7 @@ use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::CorruptBytes;
-use crate::view::scope::{Effort, Isolation};
+use crate::view::scope::{CHEAP_BYTES, Effort, Isolation};
 
 /// A file with the records between two offsets, or from one offset to the log's end, in one format.
 #[derive(Debug)]
@@ -134,6 +134,8 @@ impl RecordFile {
                 continue;
             }
             total += len;
+            // Measuring has noted the damage in the segment. So the partition's problems have all faults of a measured file.
+            self.view.hole_behind(&part.map.segment, &self.offsets_behind(snapshot, &part))?;
             if !was_final || self.ends_in(snapshot, &part) {
                 break;
             }
@@ -191,10 +193,17 @@ impl RecordFile {
         }
         *left -= cost;
         match part.map.measure_until(snapshot, self.format, goal) {
-            Err(LogError::Stale { .. }) if part.map.is_known_to_its_end(self.format) => {}
+            Err(LogError::Stale { .. }) if self.has_all_of_deleted(&part.map) => {}
             extended => extended?,
         }
         self.part_len(snapshot, part).map(Some)
+    }
+
+    /// Whether a deleted segment is measured to its end. If it was the last one, only a new listing tells where it has ended.
+    fn has_all_of_deleted(&self, map: &SegmentMap) -> bool {
+        // The search for the next part reports a failed listing.
+        let _ = self.view.partition.segments();
+        map.is_known_to_its_end(self.format)
     }
 
     /// Whether a part's segment is sealed, and readers may see all of it.
@@ -264,7 +273,7 @@ impl RecordFile {
     /// Appends up to `len` bytes at position `at` to `out`. Fewer only at the end of the file or before damage.
     ///
     /// # Errors
-    /// If a segment can't be read. [`ViewError::Damaged`] at damage, if the user has asked for errors there.
+    /// If a segment can't be read. [`ViewError::Damaged`] at damage, with `on_damage=error`.
     pub fn read(&self, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out.own());
         let snapshot = &self.snapshot()?;
@@ -284,6 +293,12 @@ impl RecordFile {
                     Ok(PartRead::Ended) if !was_final => {
                         if self.is_followed(snapshot, &part, index)? {
                             continue;
+                        }
+                        if out.len() == begun
+                            && part.map.ends_damaged()
+                            && self.fails_behind(snapshot, &part)?
+                        {
+                            return Err(damaged(&part.map.segment, snapshot.end()?));
                         }
                         break;
                     }
@@ -310,6 +325,14 @@ impl RecordFile {
             index += 1;
         }
         Ok(())
+    }
+
+    /// Whether the measured file ends at damage, where a read fails.
+    pub(crate) fn fails_at_end(&self) -> bool {
+        let fails_at =
+            |size| matches!(self.read(size, 1, &mut ReplyBytes::default()), Err(ViewError::Damaged { .. }));
+        !self.view.problems.is_empty()
+            && self.size(Effort::Bytes(CHEAP_BYTES)).ok().flatten().is_some_and(fails_at)
     }
 
     /// Called after a read of `len` bytes at `at`. If `reader` reads sequentially, measures and renders the
@@ -390,15 +413,15 @@ impl RecordFile {
         while out.len() < goal {
             match map.measure_until(snapshot, format, Goal::Byte(at)) {
                 // A reader that has all of a deleted segment can go on with the next one.
-                Err(LogError::Stale { .. })
-                    if map.is_known_to_its_end(format) && map.output(format) <= at =>
-                {
+                Err(LogError::Stale { .. }) if self.has_all_of_deleted(map) && map.output(format) <= at => {
                     return Ok(PartRead::Ended);
                 }
                 extended => extended?,
             }
             snapshot.check_transactions_from(part.from)?;
-            if let Some(behind) = self.failure_at(snapshot, map, at) {
+            if let Some(behind) = self.damage_at(snapshot, map, at)
+                && self.view.stops_at_damage()
+            {
                 return Err(damaged(&map.segment, behind));
             }
             let Some(in_file) = map.at_output(format, at) else { return Ok(PartRead::Ended) };
@@ -419,26 +442,32 @@ impl RecordFile {
         Ok(PartRead::Full)
     }
 
-    /// Returns the offset behind the damage at which a read of a map's byte `at` must fail.
-    fn failure_at(&self, snapshot: &Snapshot, map: &SegmentMap, at: u64) -> Option<Offset> {
-        let blocks = self.view.scope.fail_on_damage.then(|| map.behind_damage_at(self.format, at))?;
+    /// Returns the offset behind the damage that a read of a map's byte `at` passes.
+    fn damage_at(&self, snapshot: &Snapshot, map: &SegmentMap, at: u64) -> Option<Offset> {
+        let blocks = (!self.view.scope.skips_faults()).then(|| map.behind_damage_at(self.format, at))?;
         let is_in_file = |one: &&BlockInFile| self.passes(snapshot, one.before, one.block.base());
         blocks.iter().rfind(is_in_file).map(|one| one.block.base())
     }
 
-    /// Whether a read must fail at the end of a part, because of damage or a hole behind its last batch.
+    /// Obeys `on_damage` for damage or a hole behind the last batch of a part. Returns whether the read has to fail.
     fn fails_behind(&self, snapshot: &Snapshot, part: &Part) -> Result<bool, LogError> {
         let map = &part.map;
-        if self.failure_at(snapshot, map, map.output(self.format)).is_some() {
-            return Ok(true);
+        let is_damaged = self.damage_at(snapshot, map, map.output(self.format)).is_some()
+            || map.ends_damaged() && self.passes(snapshot, map.reached(), map.segment.next_segment_offset());
+        if is_damaged {
+            return Ok(self.view.stops_at_damage());
         }
-        if map.ends_damaged() {
-            return Ok(self.view.scope.fail_on_damage
-                && self.passes(snapshot, map.reached(), map.segment.next_segment_offset()));
+        self.view.fails_behind(&map.segment, &self.offsets_behind(snapshot, part))
+    }
+
+    /// Returns the offsets that the file wants behind the last batch of a part.
+    fn offsets_behind(&self, snapshot: &Snapshot, part: &Part) -> Range<Offset> {
+        let next = part.map.reached().map_or(part.from, Offset::next).max(part.from);
+        if self.is_within_segment || part.map.ends_damaged() {
+            next..next
+        } else {
+            next..self.current_end(snapshot)
         }
-        let next = map.reached().map_or(part.from, Offset::next).max(part.from);
-        Ok(!self.is_within_segment
-            && self.view.fails_behind(&map.segment, &(next..self.current_end(snapshot)))?)
     }
 
     /// Whether the file passes corrupt bytes between the offsets `last` and `next`.

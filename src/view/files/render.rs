@@ -156,11 +156,8 @@ impl SegmentMap {
         block: &Block,
         format: Option<Format>,
     ) -> Result<BatchReader<'a>, LogError> {
-        // Transactions behind the bound may be aborted, but this snapshot doesn't know that.
-        if block.last() >= snapshot.bound() {
-            return Err(LogError::Overtaken { path: self.segment.path.clone() });
-        }
-        Ok(snapshot.reader_of_blocks(&self.segment, format)?.noting_schemas(&self.schemas))
+        let reader = snapshot.reader_of_blocks(&self.segment, format)?.of_stable_batches(block.last())?;
+        Ok(reader.noting_schemas(&self.schemas))
     }
 
     /// Returns the length of the output before `offset`, as far as it is measured. In formats that show whole batches,

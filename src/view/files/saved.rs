@@ -1,5 +1,8 @@
 //! Saves complete segment maps in the cache directory, and loads them. An entry has both summaries of a map, and then its layout.
 //!
+//! Both isolation levels share the entry of a segment without transactions. Any other has a second one for `read_committed`, which
+//! begins with a checksum of the outcomes that the segment itself doesn't show.
+//!
 //! If the segment's records name schemas, the formats that depend on them have an entry of their own: the number of schemas (8 bytes),
 //! their ids (18 bytes each), and the layout. Its fingerprints include those of the schemas. So a schema that arrives later renews only
 //! these formats, and only in the segments that name it.
@@ -12,24 +15,67 @@ use crate::format::crc32c::crc32c;
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
 use crate::log::sidecar::{open_if_known, open_if_saved, with_saved_id};
+use crate::log::transactions::events::TxnEvents;
 use crate::units::{Offset, Position};
 use crate::view::caches::layout::{Block, Layout};
 use crate::view::caches::segment_map::{MeasuredBlocks, MeasuredEnd, SegmentMap};
 use crate::view::caches::summary::Summary;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
+
+/// The names of the entries with all records, and without aborted ones.
+const ALL: &str = "all";
+const COMMITTED: &str = "committed";
+
+/// Whether the check of an entry may read on to the markers of its last transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lookahead {
+    /// Not in a cluster, since that would be too slow for a `stat`.
+    IfLocal,
+    Always,
+}
 
 impl SegmentMap {
     /// Loads the map from the cache, if it was saved for the current content of the file.
-    pub fn load(&self, snapshot: &Snapshot) {
-        let Some(sidecars) = &snapshot.shared.sidecars else { return };
-        let Some((file, len)) = open_if_known(&self.segment) else { return };
-        let Ok(kind) = self.kind(snapshot) else { return };
-        let Some(payload) = sidecars.load(&file, &kind) else { return };
-        let Some((summary, rest)) = Summary::decode(payload.bytes()) else { return };
-        let Some((last, rest)) = Summary::decode(rest) else { return };
-        let layout = Layout::decode(rest, &first_fingerprints(snapshot, &BTreeSet::new()));
-        let Some((layout, _)) = layout.filter(|(_, saved_len)| *saved_len == len) else { return };
+    pub(super) fn load(&self, snapshot: &Snapshot, lookahead: Lookahead) {
+        if !self.load_entry(snapshot, ALL, lookahead) && snapshot.isolation() == Isolation::ReadCommitted {
+            self.load_entry(snapshot, COMMITTED, lookahead);
+        }
+    }
+
+    /// Returns whether the entry fits.
+    fn load_entry(&self, snapshot: &Snapshot, name: &str, lookahead: Lookahead) -> bool {
+        let decode = || {
+            let sidecars = snapshot.shared.sidecars.as_ref()?;
+            let (file, len) = open_if_known(&self.segment)?;
+            let payload = sidecars.load(&file, name)?;
+            let (saved_outcomes, rest) = match name {
+                COMMITTED => payload
+                    .bytes()
+                    .split_first_chunk()
+                    .map(|(sum, rest)| (Some(u32::from_be_bytes(*sum)), rest))?,
+                _ => (None, payload.bytes()),
+            };
+            let (summary, rest) = Summary::decode(rest)?;
+            let (last, rest) = Summary::decode(rest)?;
+            let (layout, saved_len) = Layout::decode(rest, &first_fingerprints(snapshot, &BTreeSet::new()))?;
+            let events = events_of(&summary, &last);
+            let is_too_slow =
+                lookahead == Lookahead::IfLocal && snapshot.scans_nearby() && !events.open().is_empty();
+            let fits = saved_len == len
+                && saved_outcomes.is_some() == hides_records(snapshot, &events)
+                && !is_too_slow
+                && self.outcomes(snapshot, &events).ok()? == saved_outcomes
+                && layout.blocks.last().is_none_or(|block| block.last() < snapshot.bound());
+            fits.then_some((layout, summary, last, len))
+        };
+        decode()
+            .map(|(layout, summary, last, len)| self.adopt(snapshot, layout, [summary, last], len))
+            .is_some()
+    }
+
+    fn adopt(&self, snapshot: &Snapshot, layout: Layout, [summary, last]: [Summary; 2], len: u64) {
         // Another thread may have begun to measure, and would add its blocks to the loaded ones.
         let _turn = self.work.lock();
         if self.measured.read().at.is_some() {
@@ -63,10 +109,10 @@ impl SegmentMap {
         };
     }
 
-    /// Loads the map just before it is measured, if the name of its entry takes a scan. That would be too slow for a `stat`.
+    /// Loads the map just before it is measured, if the check of its entry takes a fetch.
     pub(super) fn load_late(&self, snapshot: &Snapshot) {
         if snapshot.scans_nearby() && self.is_whole() && self.measured.read().at.is_none() {
-            self.load(snapshot);
+            self.load(snapshot, Lookahead::Always);
         }
     }
 
@@ -79,9 +125,11 @@ impl SegmentMap {
         let (plain, decoded) = {
             let mut measured = self.measured.write();
             let complete = measured.ended.is_some_and(|ended| {
-                ended.len == len && !ended.unreadable && ended.bound > self.last(&measured)
+                let has_all = ended.at.position.0 == len || ended.bound >= self.segment.next_segment_offset();
+                ended.len == len && !ended.unreadable && ended.bound > self.last(&measured) && has_all
             });
-            let spotless = !measured.layout.blocks.iter().any(Block::is_after_damage);
+            let spotless =
+                !measured.after_damage && !measured.layout.blocks.iter().any(Block::is_after_damage);
             let columns = measured.layout.complete_columns();
             let is_news = measured.saved_columns.is_none_or(|saved| columns > saved);
             if !complete || !spotless || !is_news {
@@ -92,9 +140,13 @@ impl SegmentMap {
             let plain = [measured.summary.encode(), measured.last.encode(), layout].concat();
             (plain, self.encode_decoded(snapshot, &measured.layout, len))
         };
-        let Ok(kind) = self.kind(snapshot) else { return };
-        let saved = sidecars.save(&file, &kind, &plain).and_then(|()| {
-            decoded.map_or(Ok(()), |bytes| sidecars.save(&file, &format!("decoded-{kind}"), &bytes))
+        let Ok(outcomes) = self.measured_outcomes(snapshot) else { return };
+        let saved = match outcomes {
+            None => sidecars.save(&file, ALL, &plain),
+            Some(sum) => sidecars.save(&file, COMMITTED, &[sum.to_be_bytes().as_slice(), &plain].concat()),
+        };
+        let saved = saved.and_then(|()| {
+            decoded.map_or(Ok(()), |bytes| sidecars.save(&file, &decoded_name(outcomes), &bytes))
         });
         match saved {
             Ok(()) => snapshot.shared.counts.measurements_saved.add(1),
@@ -123,7 +175,7 @@ impl SegmentMap {
         }
         let (file, len) = self.segment.open()?;
         let file = with_saved_id(&self.segment, file);
-        let kind = format!("decoded-{}", self.kind(snapshot)?);
+        let kind = decoded_name(self.measured_outcomes(snapshot)?);
         let payload = snapshot.shared.sidecars.as_ref().and_then(|sidecars| sidecars.load(&file, &kind));
         let (ids, layout) =
             payload.as_ref().and_then(|payload| decode_ids(payload.bytes())).unwrap_or_default();
@@ -159,24 +211,47 @@ impl SegmentMap {
         measured.layout.blocks.last().map_or(self.start.expected, Block::last)
     }
 
-    /// The name of the cache entry. Under `read_committed` it depends on the aborted transactions.
-    fn kind(&self, snapshot: &Snapshot) -> Result<String, LogError> {
-        Ok(match snapshot.outcomes_in(&self.segment)? {
-            None => "all".to_owned(),
-            Some(outcomes) => {
-                let aborted =
-                    outcomes.aborted_between(self.segment.min_offset(), self.segment.next_segment_offset());
-                let mut bytes =
-                    snapshot.bound().min(self.segment.next_segment_offset()).0.to_be_bytes().to_vec();
-                for txn in aborted {
-                    for number in [txn.producer.0, txn.first.0, txn.last.0] {
-                        bytes.extend_from_slice(&number.to_be_bytes());
-                    }
-                }
-                format!("committed-{:08x}", crc32c(&bytes))
-            }
-        })
+    fn measured_outcomes(&self, snapshot: &Snapshot) -> Result<Option<u32>, LogError> {
+        let events = {
+            let measured = self.measured.read();
+            events_of(&measured.summary, &measured.last)
+        };
+        self.outcomes(snapshot, &events)
     }
+
+    /// Returns a checksum of the outcomes that a segment with these events doesn't show itself. `None` if all its records are visible.
+    fn outcomes(&self, snapshot: &Snapshot, events: &TxnEvents) -> Result<Option<u32>, LogError> {
+        if !hides_records(snapshot, events) {
+            return Ok(None);
+        }
+        let (segment, visibility) = (&*self.segment, snapshot.visibility(&self.segment)?);
+        let mut numbers = Vec::new();
+        for open in events.open() {
+            let offsets = open.offset..segment.next_segment_offset();
+            numbers.push(visibility.outcome(snapshot, segment, open.producer, offsets)? as i64);
+        }
+        // A cut hides transactions whatever their markers say.
+        if let Some(all) = snapshot.transactions() {
+            let aborted = all.aborted_between(segment.min_offset(), segment.next_segment_offset());
+            numbers.extend(aborted.iter().flat_map(|txn| [txn.producer.0, txn.first.0, txn.last.0]));
+        }
+        Ok(Some(crc32c(&Vec::from_iter(numbers.into_iter().flat_map(i64::to_be_bytes)))))
+    }
+}
+
+fn events_of(summary: &Summary, last: &Summary) -> TxnEvents {
+    let mut events = summary.transactions.clone();
+    events.extend(&last.transactions);
+    events
+}
+
+/// Whether the isolation level matters for a segment with these events.
+fn hides_records(snapshot: &Snapshot, events: &TxnEvents) -> bool {
+    snapshot.isolation() == Isolation::ReadCommitted && !events.is_empty()
+}
+
+fn decoded_name(outcomes: Option<u32>) -> String {
+    outcomes.map_or_else(|| format!("decoded-{ALL}"), |sum| format!("decoded-{COMMITTED}-{sum:08x}"))
 }
 
 /// Returns the fingerprints of the formats in the first entry, for a segment whose records name these schemas.

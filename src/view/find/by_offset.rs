@@ -15,8 +15,7 @@ impl Snapshot {
     /// of the log, or belongs to a control record or to a record that compaction has removed.
     ///
     /// # Errors
-    /// If the log can't be read. [`ViewError::Damaged`] if damage may have destroyed the record, and the user has asked
-    /// for an error in this case.
+    /// If the log can't be read. [`ViewError::Damaged`] if damage may have destroyed the record, with `on_damage=error`.
     pub fn record<T>(
         &self,
         offset: Offset,
@@ -38,7 +37,7 @@ impl Snapshot {
         self.check_uploads(offset..offset.next())?;
         let shown = self.record_at(offset, format, visit)?;
         if shown.is_none() {
-            self.fail_at_damage(offset, offset.next())?;
+            self.check_for_damage(offset, offset.next())?;
             self.check_losses(&(offset..offset.next()))?;
         }
         Ok(shown)
@@ -59,12 +58,14 @@ impl Snapshot {
         Ok(shown.flatten())
     }
 
-    /// Fails if there is damage between the offsets `from` and `to`, and the user has asked for an error in this case.
-    ///
-    /// # Errors
-    /// [`ViewError::Damaged`], or if the log can't be read.
-    pub fn fail_at_damage(&self, from: Offset, to: Offset) -> Result<(), ViewError> {
-        if self.scope.fail_on_damage { self.check_damage(from, to) } else { Ok(()) }
+    /// Obeys `on_damage` for the corrupt bytes between the offsets `from` and `to`. This may read those offsets.
+    pub(crate) fn check_for_damage(&self, from: Offset, to: Offset) -> Result<(), ViewError> {
+        if self.scope.skips_faults() { Ok(()) } else { self.check_damage(from, to) }
+    }
+
+    /// Like [`Self::check_for_damage`], for offsets that were read before. A sound log is not read again.
+    pub(super) fn check_known_damage(&self, from: Offset, to: Offset) -> Result<(), ViewError> {
+        if self.problems.is_empty() { Ok(()) } else { self.check_for_damage(from, to) }
     }
 
     /// Reads the offsets from `from` to `to`, and obeys `on_damage` for their damage.
@@ -74,17 +75,15 @@ impl Snapshot {
             let map = self.segment_map_near(segment, None, from)?;
             map.measure_until(self, None, Goal::Offset(to))?;
             // Measuring has logged the damage.
-            if !self.scope.fail_on_damage {
-                continue;
-            }
             let mut next = Offset(i64::MIN);
+            let fails_in = |corrupt| CorruptBytes(corrupt).lie_in(&(from..to)) && self.stops_at_damage();
             for block in map.blocks() {
-                if block.is_after_damage() && CorruptBytes(next..block.base()).lie_in(&(from..to)) {
+                if block.is_after_damage() && fails_in(next..block.base()) {
                     return Err(damaged(&map.segment, block.base()));
                 }
                 next = block.last().next();
             }
-            if map.ends_damaged() && CorruptBytes(next..segment.next_segment_offset()).lie_in(&(from..to)) {
+            if map.ends_damaged() && fails_in(next..segment.next_segment_offset()) {
                 return Err(damaged(&map.segment, segment.next_segment_offset()));
             }
         }

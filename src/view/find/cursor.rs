@@ -387,9 +387,9 @@ impl Cursor {
         Ok(())
     }
 
-    /// Notes a gap before `offset`, and fails if the user has asked for that.
+    /// Notes a gap before `offset`, and obeys `on_damage`.
     fn pass(&mut self, gap: Gap, segment: &Segment, offset: Offset) -> Result<(), ViewError> {
-        let fails = self.view.scope.fails_at(&gap);
+        let fails = gap.is_fault() && self.view.stops_at_damage();
         self.gaps.push(gap);
         if fails { Err(damaged(segment, offset)) } else { Ok(()) }
     }

@@ -22,6 +22,7 @@ use crate::view::files::place::PlaceInLog;
 use crate::view::files::progress::Progress;
 use crate::view::files::render::{for_each_batch, for_each_record, visit_measured};
 use crate::view::find::passing::{Candidate, Filter, Passing, Step, Walk};
+use crate::view::find::period_end::PeriodSearch;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::Visible;
@@ -35,6 +36,7 @@ const KEPT_BYTES: usize = 16 * 1024;
 pub struct Filtered {
     passing: Passing,
     format: Format,
+    search: Option<PeriodSearch>,
     generation: u64,
     /// The file has no record below this offset, so retention there doesn't concern it.
     needed_from: Mutex<Offset>,
@@ -73,13 +75,28 @@ enum PieceSource {
 }
 
 impl Filtered {
-    /// Creates the file with these records.
-    pub fn new(passing: Passing, format: Format) -> Self {
+    /// Creates the file with these records. `partitions` is the number of those that are merged into one file.
+    pub fn new(passing: Passing, format: Format, partitions: usize) -> Self {
+        let search =
+            passing.filter.period().and_then(|period| PeriodSearch::new(&passing.view, period, partitions));
         let (pieces, walk) = (Vec::new(), Walk::from(passing.range.start));
         let found = KnownPieces { pieces, walk, is_done: false, wanted: u64::MAX, damage: None };
         let (found, rendered) = (Mutex::new(found), Mutex::default());
         let generation = passing.view.partition.generation();
-        Self { needed_from: Mutex::new(passing.range.start), passing, format, generation, found, rendered }
+        Self {
+            needed_from: Mutex::new(passing.range.start),
+            passing,
+            format,
+            search,
+            generation,
+            found,
+            rendered,
+        }
+    }
+
+    /// How many bytes were searched beyond the period; 0 for other filters.
+    pub(super) fn searched_bytes(&self) -> u64 {
+        self.search.as_ref().map_or(0, PeriodSearch::later_bytes)
     }
 
     /// Passes the segments of a data directory that lie before a period. Call it when the file is opened, since retention may delete
@@ -108,6 +125,13 @@ impl Filtered {
             return Err(partition.stale());
         }
         Ok(())
+    }
+
+    /// Obeys `on_damage` for the late records that a period may lack. Call it at the end of the file.
+    pub(super) fn check_end(&self) -> Result<(), ViewError> {
+        let Some(fault) = self.search.as_ref().and_then(PeriodSearch::fault) else { return Ok(()) };
+        let view = &self.passing.view;
+        view.scope.check(vec![fault.clone()], &view.shared.warnings)
     }
 
     pub(super) fn place(&self, offset: Offset) -> PlaceInLog {
@@ -154,11 +178,7 @@ impl Filtered {
             let mut found = self.found.lock();
             match self.find_next_piece(snapshot, &mut found, &mut left)? {
                 Some(true) => {}
-                Some(false) => {
-                    // `tar` reads no further than the size, so the byte that fails has to count.
-                    let failing = u64::from(found.damage.is_some());
-                    return Ok(Some(found.size() + self.format.header().len() as u64 + failing));
-                }
+                Some(false) => return Ok(Some(found.size() + self.format.header().len() as u64)),
                 None => return Ok(None),
             }
         }
@@ -200,7 +220,7 @@ impl Filtered {
     /// Appends up to `len` bytes at position `at` to `out`. Fewer only at the end.
     ///
     /// # Errors
-    /// If the log can't be read. [`ViewError::Damaged`] at damage, if the mount is configured to report it.
+    /// If the log can't be read. [`ViewError::Damaged`] at damage, with `on_damage=error`.
     pub fn read(&self, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out.own());
         self.passing.filter.prepare(u64::MAX)?;
@@ -209,13 +229,20 @@ impl Filtered {
         while out.len() < goal {
             let at = at + (out.len() - begun) as u64;
             let Some((index, start, piece)) = self.piece_at(snapshot, at)? else {
-                let damage = self.found.lock().damage.clone().filter(|_| out.len() == begun);
-                return damage.map_or(Ok(()), |(map, offset)| Err(damaged(&map.segment, offset)));
+                let damage = self.found.lock().damage.clone();
+                let end = damage
+                    .map_or_else(|| self.check_end(), |(map, offset)| Err(damaged(&map.segment, offset)));
+                return if out.len() == begun { end } else { Ok(()) };
             };
             let wanted = (at - start)..(piece.end - start).min(at - start + (goal - out.len()) as u64);
             self.share(snapshot, index, &piece, wanted, out)?;
         }
         Ok(())
+    }
+
+    /// Whether the measured file ends at a fault, where a read fails.
+    pub(crate) fn fails_at_end(&self) -> bool {
+        self.found.lock().damage.is_some() || self.check_end().is_err()
     }
 
     /// Returns the offsets of the first `count` records that pass, and the offset of the last one.
@@ -227,6 +254,7 @@ impl Filtered {
         if let Some((map, offset)) = &self.found.lock().damage {
             return Err(damaged(&map.segment, *offset));
         }
+        self.check_end()?;
         let pieces = self.found.lock().pieces.clone();
         let (mut first, mut last) = (Vec::new(), None);
         let snapshot = &self.passing.snapshot()?;
@@ -254,7 +282,7 @@ impl Filtered {
     /// and weigh about `max_weight` at most, unless the first one is larger.
     ///
     /// # Errors
-    /// If the log can't be read. [`ViewError::Damaged`] at damage, if the mount is configured to report it.
+    /// If the log can't be read. [`ViewError::Damaged`] at damage, with `on_damage=error`.
     pub(super) fn next_rendered(
         &self,
         RecordWalk { walk, block }: &mut RecordWalk,
@@ -273,9 +301,10 @@ impl Filtered {
                 }
             }
             if walk.finished_to() >= end {
-                return Ok(None);
+                let before_hole = self.passing.fails_at_skipped_hole(snapshot, walk)?;
+                return before_hole.map_or(Ok(None), |one| Err(damaged(&one, one.next_segment_offset())));
             }
-            match self.passing.step(snapshot, walk, &mut u64::MAX.clone())? {
+            match self.passing.step(snapshot, self.search.as_ref(), walk, &mut u64::MAX.clone())? {
                 Step::On | Step::TooExpensive => {}
                 Step::Done => return Ok(None),
                 Step::Damage(map, offset) => return Err(damaged(&map.segment, offset)),
@@ -444,7 +473,7 @@ impl Filtered {
         // If a step costs too much, the walk stays where it was.
         let mut walk = found.walk.clone();
         walk.skip_to(*self.needed_from.lock());
-        let step = self.passing.step(snapshot, &mut walk, left)?;
+        let step = self.passing.step(snapshot, self.search.as_ref(), &mut walk, left)?;
         self.check_from(found.walk.finished_to())?;
         match step {
             Step::TooExpensive => return Ok(None),

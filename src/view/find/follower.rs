@@ -55,8 +55,7 @@ impl Follower {
     /// Looks for the next records.
     ///
     /// # Errors
-    /// [`LogError::Stale`] if the log was replaced since the last record. [`ViewError::Damaged`] at damage, if the
-    /// mount is configured to report it. Also if the log can't be read.
+    /// [`LogError::Stale`] if the log was replaced since the last record. [`ViewError::Damaged`] at damage, with `on_damage=error`. Also if the log can't be read.
     pub(super) fn find_next(&mut self) -> Result<NewRecords, ViewError> {
         let Self { cursor, isolation, format, filter } = self;
         let mut found = cursor.view.shared.queue();
@@ -64,7 +63,7 @@ impl Follower {
         loop {
             // Each segment needs a new snapshot, since there may be more records now.
             let reached = cursor.view.snapshot(*isolation).map_err(ViewError::from).and_then(|now| {
-                cursor.read_segment(&now, Some(*format), &mut |reader, batch, position| {
+                cursor.read_segment(&now.following(), Some(*format), &mut |reader, batch, position| {
                     render(reader, (batch, position), (*format, filter), &mut found)
                 })
             });
@@ -116,7 +115,7 @@ fn render(
         })
     })?;
     // A read that fails at this batch fails again, so it must not return the batch's records.
-    if let Some(pushed) = result.filter(|_| damage.is_none() || !scope.fail_on_damage) {
+    if let Some(pushed) = result.filter(|_| damage.is_none() || !scope.stops_at_faults()) {
         shared.counts.rendered_bytes.add(rendered.len() as u64);
         pushed.and_then(|()| found.append(rendered)).map_err(|error| reader.error(error))?;
     }

@@ -126,7 +126,7 @@ impl KeyHistory {
     /// Appends up to `len` bytes at position `at` to `out`. Fewer only at the end.
     ///
     /// # Errors
-    /// If the log can't be read. [`ViewError::Damaged`] at damage, if the mount is configured to report it.
+    /// If the log can't be read. [`ViewError::Damaged`] at damage, with `on_damage=error`.
     pub fn read(&self, at: u64, len: usize, out: &mut Vec<u8>) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out);
         let (begun, goal) = (out.len(), out.len().saturating_add(len));
@@ -156,7 +156,7 @@ impl KeyHistory {
         let snapshot = self.view.snapshot(self.isolation)?;
         snapshot.end_of_keys.get_or_init(|| self.bounds.end);
         snapshot.with_keys(index, |snapshot, entries| {
-            snapshot.fail_at_damage(self.bounds.start, self.bounds.end)?;
+            snapshot.check_known_damage(self.bounds.start, self.bounds.end)?;
             let result = work(snapshot, entries);
             // Checked last, since `work` skips records that are deleted while it runs.
             let now = Snapshot::new(self.view.clone());

@@ -3,10 +3,11 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use crate::format::record::Record;
 use crate::log::LogError;
+use crate::log::gap::Gap;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, BuildOptions, Entries, Entry, KeyIndex};
 use crate::log::partition::ALL_OFFSETS;
@@ -20,6 +21,9 @@ use crate::view::formats::record_json::RecordPlace;
 use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
+
+/// For this long, look-ups of keys trust that a sound log has lost no segment.
+const LOSSES_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The key to look for.
 #[derive(Clone, Copy)]
@@ -160,7 +164,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// If the log can't be read, or if the index can't be built. [`ViewError::Damaged`] if damage may hide a later
-    /// record and the mount is configured to report damage.
+    /// record, with `on_damage=error`.
     pub fn latest_of_key<T>(
         &self,
         wanted: SearchedKey<'_>,
@@ -187,7 +191,7 @@ impl Snapshot {
                 }
             }
             let from = found.as_ref().map_or(bounds.start, |(offset, _)| *offset);
-            snapshot.fail_at_damage(from, snapshot.partition.log_end()?.min(bounds.end))?;
+            snapshot.check_known_damage(from, snapshot.partition.log_end()?.min(bounds.end))?;
             snapshot.check_keys_from(if found.is_some() { from } else { ALL_OFFSETS.start }, entries)?;
             Ok(found.map(|(_, shown)| shown))
         })
@@ -287,12 +291,17 @@ impl Snapshot {
             let first = damage.max(from).max(self.start()?);
             self.check_damage(first, first.next())?;
         }
-        if self.scope.fail_on_damage {
-            self.check_losses(&(from..ALL_OFFSETS.end))?;
-        } else if !self.has_warned_of_keys.swap(true, Ordering::Relaxed) {
-            self.check_losses(&ALL_OFFSETS)?;
+        let checked = *self.keys_checked.lock();
+        if checked.is_some_and(|time| self.scope.skips_faults() || time.elapsed() < LOSSES_CHECK_INTERVAL) {
+            return Ok(());
         }
-        Ok(())
+        let mut losses = [self.holes_in(&ALL_OFFSETS)?, self.gaps_around(&ALL_OFFSETS)?].concat();
+        losses.retain(|gap| !gap.is_torn_end());
+        if self.scope.skips_faults() || !losses.iter().any(Gap::is_fault) {
+            *self.keys_checked.lock() = Some(Instant::now());
+            return Ok(self.obey(losses)?);
+        }
+        Ok(self.check_losses(&(from..ALL_OFFSETS.end))?)
     }
 
     /// Calls `work` with an up-to-date index. Tries again with a new snapshot if the index is damaged, or if a broker

@@ -111,7 +111,7 @@ impl Merged {
             let view = view_of(partition)?;
             let range = view.snapshot(*isolation)?.start()?..Offset(i64::MAX);
             let passing = Passing { view, isolation: *isolation, filter: filter.clone(), range };
-            let share = Arc::new(Share::new(passing, self.format));
+            let share = Arc::new(Share::new(passing, self.format, self.shares().len()));
             Arc::make_mut(&mut self.shares.lock()).push(share);
             Ok(())
         })
@@ -180,6 +180,14 @@ impl Merged {
         Ok(Some(size))
     }
 
+    /// Whether a partition's records in the measured file end at damage, where a read fails.
+    pub(crate) fn fails_at_end(&self) -> bool {
+        self.shares().iter().any(|share| match &share.growing {
+            Some(file) => file.fails_at_end(),
+            None => share.records.fails_at_end(),
+        })
+    }
+
     /// Returns how far the file is merged, or how far its partitions are measured if that is more.
     pub(crate) fn progress(&self) -> Progress {
         let mut measured = Progress::default();
@@ -195,8 +203,7 @@ impl Merged {
     /// damage.
     ///
     /// # Errors
-    /// If a partition can't be read. [`ViewError::Damaged`] at damaged records, if the mount is configured to
-    /// report them.
+    /// If a partition can't be read. [`ViewError::Damaged`] at damaged records, with `on_damage=error`.
     pub fn read(&self, at: u64, len: usize, out: &mut Vec<u8>) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out);
         let advice = self.backwards.lock().note_read(at, len);
@@ -243,9 +250,18 @@ impl Merged {
             };
             match self.next(&mut reader, max_len.min(MAX_COPY_BYTES), put) {
                 Ok(Some(_)) => rest.into_iter().for_each(|rest| reader.left = rest.into()),
-                Ok(None) => break,
+                Ok(None) => {
+                    // The late records that one partition may lack must not cut off the others.
+                    let end = self.shares().iter().try_for_each(|share| share.records.check_end());
+                    if out.len() == begun {
+                        end?;
+                    }
+                    break;
+                }
                 // Return the bytes before the damage first. The next read will fail.
-                Err(ViewError::Damaged { .. }) if out.len() > begun => return Ok(()),
+                Err(ViewError::Damaged { .. } | ViewError::Incomplete(_)) if out.len() > begun => {
+                    return Ok(());
+                }
                 Err(error) => {
                     out.truncate(begun);
                     return Err(error);

@@ -12,7 +12,7 @@
 //! | `shown_key` | keys by their decoded text |
 //! | `table` | the latest record of each key |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
-//! | `period_end` | decides where to stop reading a live cluster for a period |
+//! | `period_end` | decides where to stop reading for the late records of a period |
 //! | [`merged`] | records of several partitions, merged by time |
 //! | [`following`], `follower` | new records for readers that wait |
 //!
@@ -36,7 +36,7 @@ pub(crate) mod keys;
 pub(crate) mod merged;
 pub(crate) mod newest;
 pub(crate) mod passing;
-mod period_end;
+pub(crate) mod period_end;
 mod replicas;
 mod shown;
 pub(crate) mod shown_key;

@@ -16,7 +16,7 @@ use crate::view::caches::layout::Block;
 use crate::view::caches::segment_map::SegmentMap;
 use crate::view::error::ViewError;
 use crate::view::files::measuring::Goal;
-use crate::view::find::period_end::PeriodEnd;
+use crate::view::find::period_end::{PeriodEnd, PeriodSearch};
 use crate::view::find::shown_key::ShownKey;
 use crate::view::find::table::Rows;
 use crate::view::formats::renderer::Renderer;
@@ -43,6 +43,10 @@ impl Filter {
     /// Does the reading that has to precede any judgement, unless it takes more than `most_bytes`. Returns whether it is done.
     pub(crate) fn prepare(&self, most_bytes: u64) -> Result<bool, ViewError> {
         if let Self::Table(rows) = self { rows.find(most_bytes) } else { Ok(true) }
+    }
+
+    pub(crate) const fn period(&self) -> Option<Period> {
+        if let Self::Period(period) = self { Some(*period) } else { None }
     }
 
     /// Whether a record is selected.
@@ -136,24 +140,54 @@ impl Passing {
     pub(super) fn step(
         &self,
         snapshot: &Snapshot,
+        search: Option<&PeriodSearch>,
         walk: &mut Walk,
         left: &mut u64,
     ) -> Result<Step, LogError> {
         let from = walk.finished_to;
+        let is_far_period = matches!(self.filter, Filter::Period(_)) && snapshot.partition.has_far_files();
         let step = match walk.map.clone() {
+            None if snapshot.partition.is_live() || is_far_period => {
+                self.next_fetched_segment(snapshot, search, walk, left)?
+            }
             None => self.next_segment(snapshot, walk, left)?,
             Some((map, stop)) => self.next_block(snapshot, walk, left, &map, stop)?,
         };
         snapshot.check_transactions_from(from)?;
+        if matches!(step, Step::On | Step::Done)
+            && let Some(segment) = self.fails_at_skipped_hole(snapshot, walk)?
+        {
+            return Ok(Step::Damage(snapshot.segment_map(&segment), segment.next_segment_offset()));
+        }
         Ok(step)
+    }
+
+    /// Returns the segment before a hole at which the reader has to stop. A period on a disk skips segments, but a hole may have had
+    /// records of any time.
+    pub(super) fn fails_at_skipped_hole(
+        &self,
+        snapshot: &Snapshot,
+        walk: &mut Walk,
+    ) -> Result<Option<Arc<Segment>>, LogError> {
+        let is_on_disk = !snapshot.partition.is_live() && !snapshot.partition.has_far_files();
+        if !(is_on_disk && matches!(self.filter, Filter::Period(_)) && self.view.scope.stops_at_faults()) {
+            return Ok(None);
+        }
+        let passed = walk.judged_to.max(snapshot.start()?)..walk.finished_to.min(self.limit());
+        for segment in snapshot.segments_in(passed.clone())? {
+            let segment = segment?;
+            if segment.next_segment_offset() <= walk.finished_to
+                && self.view.fails_behind(&segment, &passed)?
+            {
+                return Ok(Some(segment));
+            }
+        }
+        walk.judged_to = walk.finished_to;
+        Ok(None)
     }
 
     /// Finds the next segment that may have records to select, or makes a step towards it.
     fn next_segment(&self, snapshot: &Snapshot, walk: &mut Walk, left: &mut u64) -> Result<Step, LogError> {
-        let is_far_period = matches!(self.filter, Filter::Period(_)) && snapshot.partition.has_far_files();
-        if snapshot.partition.is_live() || is_far_period {
-            return self.next_fetched_segment(snapshot, walk, left);
-        }
         let (from, end) = (walk.finished_to, self.limit().min(snapshot.limit()));
         if from >= end {
             return Ok(Step::Done);
@@ -204,18 +238,16 @@ impl Passing {
     fn next_fetched_segment(
         &self,
         snapshot: &Snapshot,
+        search: Option<&PeriodSearch>,
         walk: &mut Walk,
         left: &mut u64,
     ) -> Result<Step, LogError> {
         let partition = &snapshot.partition;
-        if let (Filter::Period(period), None) = (&self.filter, &walk.period_end) {
+        if let (Filter::Period(_), None) = (&self.filter, &walk.period_end) {
             let Some(first) = self.first_offset()? else { return Ok(Step::Done) };
             // A walk begins after the first record only if it continues behind a record of the period.
-            walk.period_end = Some(if first < walk.finished_to {
-                PeriodEnd::after_record(*period)
-            } else {
-                PeriodEnd::new(*period)
-            });
+            walk.period_end =
+                Some(if first < walk.finished_to { PeriodEnd::after_record() } else { PeriodEnd::default() });
             walk.finished_to = walk.finished_to.max(first);
         }
         let log_end = self.limit().min(snapshot.limit());
@@ -233,23 +265,14 @@ impl Passing {
         }
         let Some(segment) = partition.fetch_segment(from..end)? else { return Ok(Step::Done) };
         let mut stop = end.min(segment.next_segment_offset());
-        if let Some(search) = walk
-            .period_end
-            .as_mut()
-            .filter(|search| !self.view.scope.exact_periods && search.period.to < Period::ALL.to)
-        {
+        if let Some((search, period_end)) = search.zip(walk.period_end.as_mut()) {
             let Some(rest) = left.checked_sub(segment.estimated_len()?) else {
                 return Ok(Step::TooExpensive);
             };
             *left = rest;
-            if let Some(found) = search.scan(snapshot, &segment, from..end)? {
+            if let Some(found) = search.scan(period_end, &self.view, &segment, from..end)? {
                 stop = found;
-                self.view.problems.note_unsearched(
-                    partition,
-                    &self.view.shared.warnings,
-                    search.period,
-                    found..end,
-                );
+                search.conclude(&self.view, *period_end, end);
             }
         }
         walk.map = Some((self.map_from(snapshot, &segment, from)?, stop));
@@ -286,7 +309,7 @@ impl Passing {
         let stop = stop.min(map.segment.next_segment_offset());
         // Corrupt bytes may follow the last batch of a segment, even if no offset is missing.
         let passes_end = next == map.segment.next_segment_offset() && next < self.limit();
-        if next >= stop && !(passes_end && self.view.scope.fail_on_damage) {
+        if next >= stop && (!passes_end || self.view.scope.skips_faults()) {
             self.leave_map(walk, stop);
             return Ok(Step::On);
         }
@@ -308,7 +331,7 @@ impl Passing {
         // A walk within a block has passed the bytes before it.
         let is_ahead = is_damaged && next <= gap_end;
         let wanted = self.range.start..self.limit();
-        if self.view.scope.fail_on_damage && is_ahead && CorruptBytes(next..gap_end).lie_in(&wanted) {
+        if is_ahead && CorruptBytes(next..gap_end).lie_in(&wanted) && self.view.stops_at_damage() {
             return Ok(Step::Damage(map.clone(), gap_end));
         }
         let Some(block) = block else {
@@ -355,6 +378,8 @@ impl Passing {
 pub(super) struct Walk {
     /// All records below this offset are finished.
     finished_to: Offset,
+    /// See [`Passing::fails_at_skipped_hole`]. It has looked at the offsets below this one.
+    judged_to: Offset,
     /// The current segment map, and the offset at which to leave it.
     map: Option<(Arc<SegmentMap>, Offset)>,
     /// On a live cluster: the search for the offset at which to stop reading a period.
@@ -366,12 +391,12 @@ pub(super) struct Walk {
 impl Walk {
     /// Begins at an offset.
     pub(super) const fn from(offset: Offset) -> Self {
-        Self { finished_to: offset, map: None, period_end: None, skips: None }
+        Self { finished_to: offset, judged_to: offset, map: None, period_end: None, skips: None }
     }
 
     pub(super) fn skip_to(&mut self, offset: Offset) {
         if self.finished_to < offset {
-            *self = Self::from(offset);
+            *self = Self { judged_to: self.judged_to, ..Self::from(offset) };
         }
     }
 
@@ -388,7 +413,7 @@ pub(super) enum Step {
     On,
     /// A block that may have records to select.
     Block(Candidate),
-    /// Damage before this offset, if the mount is configured to report it.
+    /// Damage before this offset, with `on_damage=error`.
     Damage(Arc<SegmentMap>, Offset),
     /// The end was reached.
     Done,

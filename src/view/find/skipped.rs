@@ -15,18 +15,19 @@ use crate::view::records::snapshot::Snapshot;
 impl Snapshot {
     /// Returns the gaps before the offset to which `time` has led.
     ///
-    /// Those behind the previous record may have had records of that time. Earlier ones only get a warning.
+    /// Timestamps may be out of order, so each of them may have had records of that time, unless a time index rules that out.
     pub(crate) fn gaps_skipped_by_time(&self, time: Timestamp, offset: Offset) -> Result<Vec<Gap>, LogError> {
         if self.partition.is_live() {
             return Ok(Vec::new());
         }
         let Some(previous) = self.previous_record(offset)? else {
-            let lost_start = self.partition.lost_start()?;
+            let lost_start = self.partition.start_in_doubt()?;
             return Ok(lost_start.into_iter().chain(self.gaps_in(self.start()?..offset)?).collect());
         };
         let earlier = self.first_fault_before(time, previous)?.map(|place| {
-            let text = "records are missing or corrupt before the start time. They matter if timestamps are out of order";
-            Gap::at(&place, Cause::Unexplained, text)
+            let text =
+                "records are missing or corrupt before the start time, and their timestamps may be later";
+            Gap::at(&place, Cause::Lost, text)
         });
         let mut gaps = Vec::from_iter(earlier.into_iter().chain(self.unsearched_uploads(time)?));
         gaps.extend(self.gaps_in(previous.next()..offset)?);
@@ -81,7 +82,7 @@ impl Snapshot {
     /// Obeys `on_damage` for offsets whose records were counted. Counting has logged their damage.
     pub(crate) fn check_counted(&self, offsets: Range<Offset>) -> Result<(), ViewError> {
         self.check_uploads(offsets.clone())?;
-        self.fail_at_damage(offsets.start.max(self.start()?), self.end_up_to(offsets.end)?)?;
+        self.check_known_damage(offsets.start.max(self.start()?), self.end_up_to(offsets.end)?)?;
         self.check_losses(&offsets)
     }
 
@@ -109,7 +110,7 @@ impl Snapshot {
 
     /// Returns the place of a fault that a look-up by time has passed. In a bucket it has only listed the earlier segments.
     fn first_fault_before(&self, time: Timestamp, offset: Offset) -> Result<Option<PathBuf>, LogError> {
-        if let Some(lost) = self.partition.lost_start()? {
+        if let Some(lost) = self.partition.start_in_doubt()? {
             return Ok(Some(lost.problem.file));
         }
         let start = self.start()?;
@@ -118,7 +119,7 @@ impl Snapshot {
         for segment in passed.filter(|segment| segment.next_segment_offset() > start) {
             let has_hole = segment.next_segment_offset() <= offset
                 && (is_read || self.partition.is_hole_listed(segment))
-                && self.partition.hole_behind(segment)?.is_some_and(|hole| hole.is_fault());
+                && self.partition.hole_in_doubt(segment)?.is_some_and(|hole| hole.is_fault());
             let is_scanned = is_read && !self.is_older_by_index(segment, time);
             if has_hole || is_scanned && self.first_damage(segment)?.is_some_and(|damage| damage < offset) {
                 return Ok(Some(segment.path.clone()));

@@ -296,5 +296,5 @@ fn report_key_versions(view: &PartitionView, findings: &[Findings]) -> Result<()
 fn obey(view: &PartitionView, cause: Cause, text: String) -> Result<(), ViewError> {
     let gap = Gap::at(view.partition.origin.path(), cause, text);
     view.problems.keep(&gap.problem);
-    view.scope.check(vec![gap], &view.shared.warnings)
+    view.obey(vec![gap])
 }

@@ -209,6 +209,7 @@ mod tests {
     use crate::format::record::Record;
     use crate::units::Offset;
     use crate::units::TopicPartition;
+    use crate::view::formats::csv::Guard;
     use crate::view::formats::encoding::Encoding;
     use crate::view::formats::encoding::Encodings;
     use crate::view::formats::renderer::Renderer;
@@ -223,12 +224,13 @@ mod tests {
         #![proptest_config(crate::format::testing::seeded(512))]
 
         #[test]
-        fn a_row_is_as_long_as_it_was_measured(key in field(), value in field(), formulas_as_text: bool) {
+        fn a_row_is_as_long_as_it_was_measured(key in field(), value in field(), guard in 0..3usize) {
+            let csv_guard = [Guard::Harmful, Guard::All, Guard::Off][guard];
             let name = TopicPartition { topic: "t".to_owned(), partition: 3 };
             let (key, value, headers) = (key.as_deref(), value.as_deref(), Headers::default());
             let record = Record { offset: Offset(7), timestamp: crate::units::Timestamp(5), key, value, headers };
             for (key, value) in [(Encoding::Text, Encoding::Base64), (Encoding::Hex, Encoding::Text)] {
-                let rendering = Rendering { encodings: Encodings { key, value }, formulas_as_text, ..Rendering::default() };
+                let rendering = Rendering { encodings: Encodings { key, value }, csv_guard, ..Rendering::default() };
                 let renderer = Renderer::new(&name, rendering);
                 for format in [Format::Tsv, Format::Csv] {
                     let mut out = Vec::new();

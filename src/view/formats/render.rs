@@ -202,9 +202,10 @@ impl Renderer {
         self.render(format, &Record { key: None, value: None, ..*record }, scratch);
         let fields = [(self.encodings.key, record.key), (self.encodings.value, record.value)];
         let fields = fields.into_iter().filter_map(|(encoding, field)| Some((encoding, field?)));
-        fields.fold(scratch.len(), |len, (encoding, bytes)| match format {
+        let marks = if format == Format::Csv { 2 * csv::row_mark(self, record).len() } else { 0 };
+        fields.fold(scratch.len() + marks, |len, (encoding, bytes)| match format {
             Format::Tsv => len - tsv::NULL.len() + tsv::field_len(encoding, bytes),
-            _ => len + csv::field_len(encoding, bytes, self.formulas_as_text),
+            _ => len + csv::field_len(encoding, bytes, self.csv_guard),
         })
     }
 }

@@ -14,6 +14,7 @@ use crate::format::crc32c::crc32c;
 use crate::format::record::Record;
 use crate::format::schema::InternalTopic;
 use crate::units::TopicPartition;
+use crate::view::formats::csv::Guard;
 use crate::view::formats::encoding::{Encoding, Encodings};
 use crate::view::formats::format::{Format, Formats};
 use crate::view::formats::json::{push_bytes, push_integer};
@@ -25,8 +26,8 @@ pub struct Rendering {
     pub encodings: Encodings,
     /// The timezone of readable times.
     pub timezone: TimeZone,
-    /// Whether `.csv` files mark values as text that a spreadsheet would run as a formula.
-    pub formulas_as_text: bool,
+    /// Which values `.csv` files mark as text, so that a spreadsheet doesn't run them.
+    pub csv_guard: Guard,
     /// The formats.
     pub formats: Arc<Formats>,
 }
@@ -36,7 +37,7 @@ impl Default for Rendering {
         Self {
             encodings: Encodings::default(),
             timezone: TimeZone::UTC,
-            formulas_as_text: false,
+            csv_guard: Guard::default(),
             formats: Arc::default(),
         }
     }
@@ -49,7 +50,7 @@ pub struct Renderer {
     /// `{"topic":"orders","partition":0,"offset":`
     pub(crate) json_prefix: Vec<u8>,
     pub(crate) encodings: Encodings,
-    pub(super) formulas_as_text: bool,
+    pub(super) csv_guard: Guard,
     pub(super) decoder: Option<Arc<dyn RecordDecoder>>,
     /// The schemas of `decoder`, if it is that of ordinary topics.
     pub(crate) schemas: Option<Arc<TopicSchemas>>,
@@ -74,12 +75,12 @@ pub struct Renderer {
 impl Renderer {
     /// Creates a renderer for the records of `name`. It knows no schemas.
     pub fn new(name: &TopicPartition, rendering: Rendering) -> Self {
-        let Rendering { encodings, timezone, formulas_as_text, formats } = rendering;
+        let Rendering { encodings, timezone, csv_guard, formats } = rendering;
         let plain = Self {
             name: name.clone(),
             json_prefix: json_prefix(name),
             encodings,
-            formulas_as_text,
+            csv_guard,
             decoder: None,
             schemas: None,
             schema_decoder: None,
@@ -275,7 +276,7 @@ impl Renderer {
                     );
                 }
                 if format == Format::Csv {
-                    key.push(u8::from(self.formulas_as_text));
+                    key.extend_from_slice(&[b'\'', self.csv_guard as u8]);
                     key.extend_from_slice(identity(&self.timezone).as_bytes());
                 }
             }

@@ -10,10 +10,11 @@ use crate::format::batch::{BadMessages, BatchError};
 use crate::log::batches::scan::{Damage, Fault, Start, Tail};
 use crate::log::gap::{Cause, Gap, Warnings};
 use crate::log::partition::Partition;
-use crate::log::problem::{Kind, Problem};
+use crate::log::problem::{Kind, Problem, Severity};
 use crate::log::segment::Segment;
 use crate::units::{Offset, Period, Position};
 use crate::view::formats::record_json::iso;
+use crate::view::scope::Isolation;
 
 /// How many problems of a partition are kept. Others are only counted.
 const MAX_KEPT: usize = 10_000;
@@ -32,6 +33,8 @@ pub struct Problems {
 struct KnownProblems {
     kept: BTreeMap<(PathBuf, Position), Problem>,
     left_out: u64,
+    /// Whether a read has met a fault. Some have no place in a file, such as a lost end.
+    has_failed: bool,
 }
 
 impl Problems {
@@ -46,14 +49,38 @@ impl Problems {
         segment.problem_of_tail(end, tail).inspect(|problem| self.note(problem));
     }
 
-    /// Removes the problems of `segment` from `position` on, before it is read again.
-    pub fn forget_from(&self, segment: &Segment, position: Position) {
-        self.found.lock().kept.retain(|(file, at), _| *file != segment.path || *at < position);
+    /// Removes the problems of `segment` from `position` on, before it is read again. Only `read_committed` finds lost markers again.
+    pub fn forget_from(&self, segment: &Segment, position: Position, isolation: Isolation) {
+        let stays = |kind| kind == Kind::LostMarker && isolation == Isolation::ReadUncommitted;
+        let kept = &mut self.found.lock().kept;
+        kept.retain(|(file, at), problem| *file != segment.path || *at < position || stays(problem.kind));
     }
 
     /// Whether no problem was found.
     pub fn is_empty(&self) -> bool {
         self.found.lock().kept.is_empty()
+    }
+
+    /// Whether records of the partition are known to be corrupt or lost.
+    pub(crate) fn has_fault(&self) -> bool {
+        let found = self.found.lock();
+        // A crash leaves a torn end. If it fails a read, that read notes it.
+        let is_fault = |problem: &Problem| {
+            problem.kind.severity() == Severity::Problem && problem.kind != Kind::TornTail
+        };
+        found.has_failed || found.kept.values().any(is_fault)
+    }
+
+    /// Notes whether any of these gaps is a fault of the source.
+    pub(crate) fn note_faults(&self, gaps: &[Gap]) {
+        if gaps.iter().any(|gap| gap.is_fault() && !gap.is_torn_end() && !gap.is_of_request()) {
+            self.note_failure();
+        }
+    }
+
+    /// Notes that a read has met a fault of the source.
+    pub(in crate::view) fn note_failure(&self) {
+        self.found.lock().has_failed = true;
     }
 
     /// Notes offsets that were not searched for late records of a period.
@@ -132,8 +159,8 @@ impl Problems {
 }
 
 fn warn_of_damage(problem: &Problem) {
-    let what =
-        if problem.kind == Kind::TooLarge { "a batch is left out" } else { "corrupt data in the source" };
+    let is_valid = matches!(problem.kind, Kind::TooLarge | Kind::LostMarker);
+    let what = if is_valid { "a batch is left out" } else { "corrupt data in the source" };
     tracing::warn!(
         file = %problem.file.display(), position = %problem.position, len = problem.len,
         kind = problem.kind.name(), cause = problem.cause, "{what}"
@@ -150,6 +177,11 @@ pub(super) fn of_records(
     let kind = Kind::of_records(&error);
     let damage = Damage { position, len, expected, fault: Fault::Batch(error) };
     Problem::of_damage(&segment.path, &damage, kind)
+}
+
+pub(super) fn of_lost_marker(segment: &Segment, position: Position, len: u64, first: Offset) -> Problem {
+    let cause = format!("the batch at offset {first} doesn't count as committed, since markers may be lost");
+    Problem::of_file(&segment.path, Kind::LostMarker, cause).at(position, len).about(first)
 }
 
 pub(super) fn of_messages(segment: &Segment, position: Position, len: u64, bad: &BadMessages) -> Problem {

@@ -12,21 +12,22 @@ use crate::log::segment::Segment;
 use crate::log::source::Bound;
 use crate::units::{Offset, Timestamp};
 use crate::view::error::ViewError;
+use crate::view::records::isolation::TransactionState;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
-use crate::view::scope::Scope;
+use crate::view::scope::{OnDamage, Scope};
 
 impl Scope {
     /// Whether a read fails at this gap.
     pub(crate) const fn fails_at(self, gap: &Gap) -> bool {
-        self.fail_on_damage && gap.is_fault()
+        self.stops_at_faults() && gap.is_fault()
     }
 
-    /// Obeys `on_damage`: warns of the gaps, or fails at the first fault.
+    /// Obeys `on_damage` for gaps, and names those that the read passes.
     pub(crate) fn check(self, gaps: Vec<Gap>, warnings: &Warnings) -> Result<(), ViewError> {
         // A file ends before an incomplete last batch, which may still be written. A lost end is a gap of its own.
         for gap in gaps.into_iter().filter(|gap| !gap.is_torn_end()) {
-            if self.fails_at(&gap) {
+            if gap.is_fault() && self.stops_here(warnings) {
                 return Err(ViewError::Incomplete(Box::new(gap)));
             }
             // The partition's problems have logged a gap with a position.
@@ -36,9 +37,29 @@ impl Scope {
         }
         Ok(())
     }
+
+    /// Decides about a fault that concerns the answer. Every reader asks here, so that none passes a fault unnoticed.
+    fn stops_here(self, warnings: &Warnings) -> bool {
+        if self.on_damage == OnDamage::Report {
+            warnings.pass_fault();
+        }
+        self.stops_at_faults()
+    }
 }
 
 impl PartitionView {
+    /// Obeys `on_damage` for corrupt bytes or a hole that a read has reached. Returns whether the read has to fail.
+    pub(in crate::view) fn stops_at_damage(&self) -> bool {
+        self.problems.note_failure();
+        self.scope.stops_here(&self.shared.warnings)
+    }
+
+    /// See [`Scope::check`].
+    pub(crate) fn obey(&self, gaps: Vec<Gap>) -> Result<(), ViewError> {
+        self.problems.note_faults(&gaps);
+        self.scope.check(gaps, &self.shared.warnings)
+    }
+
     /// Returns the hole between a segment and the next one, if it has offsets that the reader still wants. Also warns of it.
     pub(in crate::view) fn hole_behind(
         &self,
@@ -48,7 +69,7 @@ impl PartitionView {
         if wanted.start >= segment.next_segment_offset().min(wanted.end) {
             return Ok(None);
         }
-        let mut hole = self.partition.hole_behind(segment)?.filter(|hole| hole.touches(wanted));
+        let mut hole = self.partition.hole_in_doubt(segment)?.filter(|hole| hole.touches(wanted));
         if let Some(hole) = &mut hole {
             self.shared.warnings.add(hole);
             hole.is_logged = true;
@@ -59,13 +80,13 @@ impl PartitionView {
         Ok(hole)
     }
 
-    /// Like [`Self::hole_behind`], but only says whether the read has to fail.
+    /// Obeys `on_damage` for the [hole behind a segment](Self::hole_behind). Returns whether the read has to fail.
     pub(in crate::view) fn fails_behind(
         &self,
         segment: &Segment,
         wanted: &Range<Offset>,
     ) -> Result<bool, LogError> {
-        Ok(self.hole_behind(segment, wanted)?.is_some_and(|hole| self.scope.fails_at(&hole)))
+        Ok(self.hole_behind(segment, wanted)?.is_some_and(|hole| hole.is_fault() && self.stops_at_damage()))
     }
 }
 
@@ -114,16 +135,10 @@ impl Snapshot {
             gaps.extend(partition.unreadable_bound(Bound::HighWatermark));
         }
         if wanted.start < self.start()? {
-            gaps.extend(partition.lost_start()?);
+            gaps.extend(partition.start_in_doubt()?);
         }
-        for (gap, offsets) in self.transactions().iter().flat_map(|outcomes| outcomes.in_doubt()) {
-            let text = format!(
-                "transactions from offset {} onward don't count as committed, since their markers may be lost at offset {gap}",
-                offsets.start
-            );
-            if offsets.end > self.start()? {
-                gaps.push(Gap::at(partition.origin.path(), Cause::Lost, text).with_offsets(offsets));
-            }
+        if let Some(outcomes) = self.transactions() {
+            gaps.extend(self.doubts(outcomes.in_doubt(), self.start()?));
         }
         gaps.retain(|gap| gap.touches(wanted));
         Ok(gaps)
@@ -136,19 +151,39 @@ impl Snapshot {
         Ok(gaps)
     }
 
+    /// Returns the gaps for the open transactions that were left out of these offsets. Their reader may stop before the log's end, and
+    /// another thread may have reached that end first.
+    pub(crate) fn gaps_of_left_out(&self, read: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let overlaps = |open: &Range<Offset>| open.start < read.end && read.start < open.end;
+        let has_open = matches!(self.transactions, TransactionState::OnDemand { .. })
+            && self.log_transactions().left_out().iter().any(overlaps);
+        if has_open { self.listed_anew().losses_after(read) } else { Ok(Vec::new()) }
+    }
+
     fn losses_after(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let partition = &self.partition;
         let mut gaps = partition.unanswered();
         if !partition.is_live() {
             gaps.extend(self.gaps_of_unpacking(wanted)?);
         }
+        if matches!(self.transactions, TransactionState::OnDemand { .. }) {
+            gaps.extend(self.doubts(self.log_transactions().met_doubts(), self.start()?));
+        }
+        let open = self.open_transactions(&self.transactions)?;
+        let has_open = wanted.end > self.bound() || open.iter().any(|gap| gap.touches(wanted));
+        gaps.extend(open);
         gaps.retain(|gap| gap.touches(wanted));
-        // The marker of an open transaction may be lost with the end, and then the records behind its start are hidden.
-        let end = if wanted.end > self.bound() { Offset(i64::MAX) } else { wanted.end };
+        // The marker of an open transaction may be lost with the end.
+        let end = if has_open { Offset(i64::MAX) } else { wanted.end };
         if !partition.is_live() && self.segments()?.last().is_none_or(|last| last.base < end) {
             // A witness only tells how far the log has reached at least.
             let at_end = self.damaged_end()?.into_iter().chain(partition.lost_end()?);
             gaps.extend(at_end.filter(|gap| gap.problem.offset < Some(end)));
+            if let Some(cut) = partition.cut_of_archive()
+                && end > self.end()?
+            {
+                gaps.push(cut);
+            }
             gaps.extend(partition.unreadable_witness().filter(|_| !self.scope.up_to_high_watermark));
         }
         Ok(gaps)
@@ -171,28 +206,18 @@ impl Snapshot {
         self.obey([self.holes_in(wanted)?, self.gaps_around(wanted)?].concat())
     }
 
-    /// Warns if the user has named a first offset that is deleted. The gap names only the topic, so that it is given once.
+    /// Returns the fault if the first offset that was asked for is deleted. It names only the topic, so that it is given once.
     pub(crate) fn deleted_start(&self, from: Offset) -> Result<Option<Gap>, LogError> {
-        // Offset 0 is the usual way to say `earliest`.
-        let is_deleted = Offset(0) < from && from < self.start()?;
-        let text = "the requested start offset is deleted in some partitions, so these are read from their log start offsets";
-        Ok(is_deleted.then(|| Gap::at(self.partition.name.topic.as_ref(), Cause::Unexplained, text)))
-    }
-
-    /// See [`Scope::check`].
-    pub(crate) fn obey(&self, gaps: Vec<Gap>) -> Result<(), ViewError> {
-        self.scope.check(gaps, &self.shared.warnings)
+        let is_deleted = from < self.start()?;
+        let text =
+            "the requested start offset is deleted in some partitions, so their first records are missing";
+        Ok(is_deleted.then(|| Gap::at(self.partition.name.topic.as_ref(), Cause::OutOfRange, text)))
     }
 
     fn damaged_end(&self) -> Result<Option<Gap>, LogError> {
         let Some(last) = self.segments()?.last() else { return Ok(None) };
-        let start = last.start();
-        let problem = last.problem_of_tail(start, &last.end()?.tail);
         let is_visible = |gap: &Gap| gap.problem.offset < Some(self.limit());
-        Ok(problem
-            .and_then(Gap::of_damage)
-            .filter(is_visible)
-            .inspect(|gap| self.problems.note(&gap.problem)))
+        Ok(last.corrupt_end()?.filter(is_visible).inspect(|gap| self.problems.note(&gap.problem)))
     }
 
     /// Returns the compressed segments that could not be unpacked to their end.

@@ -5,6 +5,7 @@
 //! | [`partition_view`], [`damage`] | the state of a partition that outlives a request; the damage that was found in it |
 //! | [`snapshot`] | a partition as one request sees it |
 //! | [`visible`] | turns a batch into its visible records |
+//! | `isolation` | where `read_committed` ends a log, and which batches it hides |
 //! | `gaps` | the verdict on whether a range of offsets is whole |
 //! | `replicated` | the end for `up_to=high-watermark`, and whether the cleaner may have passed it |
 //! | `scan` | goes through the batches of a range of offsets, on one core or on all |
@@ -20,6 +21,7 @@
 
 pub mod damage;
 pub(crate) mod gaps;
+pub(in crate::view) mod isolation;
 pub mod partition_view;
 mod replicated;
 pub(crate) mod scan;

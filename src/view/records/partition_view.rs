@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
 
@@ -32,13 +32,25 @@ pub struct PartitionView {
     /// The partition, which has the segments.
     pub partition: Arc<Partition>,
     /// The damage that was found.
-    pub problems: Problems,
+    pub problems: Arc<Problems>,
     /// Says which records are shown.
     pub scope: Scope,
     /// Renders this partition's records.
     pub renderer: Renderer,
     /// The memory and the caches that all partitions share.
     pub(crate) shared: Arc<Shared>,
+    found: Arc<Findings>,
+    /// See [`Self::salvaged`].
+    salvaged: OnceLock<Arc<Self>>,
+    /// When a look-up of a key has last found that no loss concerns it. That check takes far longer than a look-up.
+    pub(in crate::view) keys_checked: Mutex<Option<Instant>>,
+    /// The last checkpoint of the high watermark that readers have got although the cleaner may have passed it.
+    pub(super) doubted_end: Arc<Mutex<Option<Offset>>>,
+}
+
+/// What scans of the log have found. It doesn't depend on `on_damage`.
+#[derive(Debug, Default)]
+struct Findings {
     transactions: Transactions,
     /// Created by the first read under `read_committed`, if the source knows the last stable offset.
     nearby: OnceLock<Box<NearbyTransactions>>,
@@ -47,32 +59,41 @@ pub struct PartitionView {
     keys: OnceLock<Box<KeyIndex>>,
     /// Created by the first look-up of a decoded key.
     shown_keys: OnceLock<Box<KeyIndex>>,
-    /// Whether a look-up of a key has warned of the log's losses. Finding them takes far longer than a look-up.
-    pub(in crate::view) has_warned_of_keys: AtomicBool,
-    /// The last checkpoint of the high watermark that readers have got although the cleaner may have passed it.
-    pub(super) doubted_end: Mutex<Option<Offset>>,
 }
 
 impl PartitionView {
     /// Creates the state of a partition, without reading anything.
     pub fn new(partition: Arc<Partition>, scope: Scope, rendering: Rendering, shared: Arc<Shared>) -> Self {
-        let renderer = Renderer::new(&partition.name, rendering);
-        let (problems, transactions) = (Problems::default(), Transactions::default());
-        let (suspects, keys) = (Mutex::default(), OnceLock::new());
         Self {
+            renderer: Renderer::new(&partition.name, rendering),
             partition,
-            problems,
+            problems: Arc::default(),
             scope,
-            renderer,
             shared,
-            transactions,
-            nearby: OnceLock::new(),
-            suspects,
-            keys,
-            shown_keys: OnceLock::new(),
-            has_warned_of_keys: AtomicBool::new(false),
-            doubted_end: Mutex::default(),
+            found: Arc::default(),
+            salvaged: OnceLock::new(),
+            keys_checked: Mutex::default(),
+            doubted_end: Arc::default(),
         }
+    }
+
+    /// Returns the view that skips faults, for paths with `@salvaged`. It shares all that is known of the log.
+    pub(crate) fn salvaged(self: Arc<Self>) -> Arc<Self> {
+        if self.scope.skips_faults() {
+            return self;
+        }
+        let skipping = || Self {
+            partition: self.partition.clone(),
+            problems: self.problems.clone(),
+            scope: self.scope.salvaged(),
+            renderer: self.renderer.clone(),
+            shared: self.shared.clone(),
+            found: self.found.clone(),
+            salvaged: OnceLock::new(),
+            keys_checked: Mutex::default(),
+            doubted_end: self.doubted_end.clone(),
+        };
+        self.salvaged.get_or_init(|| Arc::new(skipping())).clone()
     }
 
     /// Returns a view for reading batches, which also has those before the log start offset that are still on disk.
@@ -108,12 +129,12 @@ impl PartitionView {
         let may_be_framed =
             |record: &Record<'_>| may_have_framed_key(record) || record.key.is_some_and(ends_in_window);
         let keying = Keying::Stored { may_be_framed, may_be_envelope, misfits };
-        self.keys.get_or_init(|| Box::new(KeyIndex::new(self.shared.key_space.clone(), keying)))
+        self.found.keys.get_or_init(|| Box::new(KeyIndex::new(self.shared.key_space.clone(), keying)))
     }
 
     /// The index of decoded keys. Creates it if needed.
     pub(in crate::view) fn shown_keys(&self) -> &KeyIndex {
-        self.shown_keys.get_or_init(|| {
+        self.found.shown_keys.get_or_init(|| {
             let renderer = self.renderer.clone();
             let keying = Keying::Shown(Box::new(move |record, out| {
                 renderer.prepare_key(record).map(|()| renderer.push_indexed_key(record, out))
@@ -124,40 +145,49 @@ impl PartitionView {
 
     /// The indexes of keys that a look-up has created.
     pub(in crate::view) fn known_keys(&self) -> impl Iterator<Item = &KeyIndex> {
-        [&self.keys, &self.shown_keys].into_iter().filter_map(|keys| Some(&**keys.get()?))
+        [&self.found.keys, &self.found.shown_keys].into_iter().filter_map(|keys| Some(&**keys.get()?))
     }
 
     pub(in crate::view) fn lock_suspects(&self) -> MutexGuard<'_, FoundSuspects> {
-        self.suspects.lock()
+        self.found.suspects.lock()
     }
 
     /// See [`Transactions::assume`].
     pub(crate) fn assume_transactions(&self, outcomes: Arc<TransactionOutcomes>) {
-        self.transactions.assume(outcomes);
+        self.found.transactions.assume(outcomes);
     }
 
     /// See [`Transactions::set_cut`].
     pub(crate) fn set_cut(&self, firsts: BTreeMap<ProducerId, Offset>) {
-        self.transactions.set_cut(firsts);
+        self.found.transactions.set_cut(firsts);
     }
 
     /// See [`Transactions::stop_at_cut`].
     pub(crate) fn stop_at_cut(&self) {
-        self.transactions.stop_at_cut();
+        self.found.transactions.stop_at_cut();
     }
 
     /// Returns the transactions that have ended. The first call scans the log.
-    pub(in crate::view) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
-        self.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())
+    pub(crate) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
+        self.found.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())
     }
 
     pub(super) fn nearby_transactions(&self) -> &NearbyTransactions {
-        self.nearby.get_or_init(Box::default)
+        self.found.nearby.get_or_init(Box::default)
+    }
+
+    /// See [`NearbyTransactions::expired_below`].
+    pub(super) fn expired_below(&self) -> Offset {
+        self.found.nearby.get().map_or(Offset(i64::MIN), |nearby| nearby.expired_below())
+    }
+
+    pub(crate) fn log_transactions(&self) -> &Transactions {
+        &self.found.transactions
     }
 
     /// Whether the log was scanned for transactions before. Then `read_committed` is cheap.
     pub fn knows_transactions(&self) -> bool {
-        self.transactions.is_known()
+        self.found.transactions.is_known()
     }
 }
 

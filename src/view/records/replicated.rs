@@ -65,7 +65,7 @@ impl PartitionView {
         for segment in self.partition.segments()?.iter().take_while(|segment| segment.base < end) {
             if segment.lacks_offsets()? {
                 self.problems.keep(&gap.problem);
-                return self.scope.check(vec![gap], &self.shared.warnings);
+                return self.obey(vec![gap]);
             }
         }
         Ok(())

@@ -80,7 +80,7 @@ impl<'a> Scan<'a> {
     fn read<R>(&mut self, work: impl FnOnce(&Batch<'_>, Position) -> R) -> Result<Scanned<R>, LogError> {
         let before = self.scanner.at();
         let found = match self.scanner.step().map_err(|error| self.reader.error(error))? {
-            Step::Batch { batch, .. } if batch.header.last_offset >= self.reader.offsets.end => Found::Limit,
+            Step::Batch { batch, .. } if self.reader.ends_before(&batch)? => Found::Limit,
             Step::Batch { position, batch } => Found::Batch(work(&batch, position)),
             Step::Damage(damage) => Found::Damage(damage),
             Step::End(tail) => Found::End(tail),

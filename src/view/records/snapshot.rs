@@ -16,8 +16,9 @@ use crate::log::transactions::TransactionOutcomes;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
 use crate::view::formats::record_json::RecordPlace;
+use crate::view::records::isolation::{TransactionState, Visibility};
 use crate::view::records::partition_view::PartitionView;
-use crate::view::records::visible::{BatchReader, Visibility, Visible};
+use crate::view::records::visible::{BatchReader, Visible};
 use crate::view::scope::Isolation;
 
 /// The segments of a partition in the order of their offsets.
@@ -33,20 +34,9 @@ pub struct Snapshot {
     limit: OnceCell<Offset>,
     /// The offset up to which look-ups by key search a live cluster.
     pub(in crate::view) end_of_keys: OnceCell<Offset>,
-    transactions: TransactionState,
+    pub(super) transactions: TransactionState,
     /// Whether no user waits for the result. Then `max_read_rate` limits reading.
     is_background: bool,
-}
-
-/// The knowledge about transactions that a snapshot reads with.
-#[derive(Debug, Clone)]
-enum TransactionState {
-    /// `read_uncommitted` needs none.
-    Ignored,
-    /// A scan of the whole log has found all outcomes.
-    Scanned(Arc<TransactionOutcomes>),
-    /// The source has reported this last stable offset. Outcomes are found for each segment that is read.
-    StableBelow(Offset),
 }
 
 impl Deref for Snapshot {
@@ -72,8 +62,7 @@ impl Snapshot {
         }
     }
 
-    /// Returns the same snapshot with another isolation level. The first `read_committed` snapshot of a partition scans
-    /// the log for transactions.
+    /// Returns the same snapshot with another isolation level.
     ///
     /// # Errors
     /// If the log can't be read.
@@ -82,7 +71,7 @@ impl Snapshot {
             Isolation::ReadUncommitted => TransactionState::Ignored,
             Isolation::ReadCommitted => match self.partition.known_last_stable()? {
                 Some(offset) => TransactionState::StableBelow(offset),
-                None => return self.with_scanned_transactions(),
+                None => return self.with_stored_transactions(),
             },
         };
         Ok(Self { transactions, ..self.clone() })
@@ -90,11 +79,24 @@ impl Snapshot {
 
     /// The segments must not be from a later compaction than the last stable offset. The cleaner may have removed a key's records in
     /// favour of one after that offset, and readers would get neither.
-    fn with_scanned_transactions(&self) -> Result<Self, LogError> {
+    fn with_stored_transactions(&self) -> Result<Self, LogError> {
+        let all = self.log_transactions();
         retry_if_overtaken(|| {
             let generation = self.partition.generation();
-            let transactions = TransactionState::Scanned(self.transactions_now()?);
-            let scanned = Self { transactions, ..self.clone() };
+            let transactions = if all.are_found_on_demand() {
+                let stable = all.tracked_stable(&self.partition, self.shared.sidecars.as_ref())?;
+                TransactionState::OnDemand { stable, is_followed: false }
+            } else {
+                TransactionState::Scanned(self.transactions_now()?)
+            };
+            let mut scanned = Self { transactions, ..self.clone() };
+            match scanned.transactions {
+                TransactionState::OnDemand { stable: None, .. } => return Ok(scanned),
+                TransactionState::Scanned(_) if !all.is_for_job() && !all.stops_readers() => {
+                    scanned = scanned.past_open_transactions();
+                }
+                _ => {}
+            }
             // No cleaner works in a bucket, and its partitions are listed side by side later.
             if self.partition.has_far_files() || scanned.generation()? <= generation {
                 return Ok(scanned);
@@ -106,11 +108,30 @@ impl Snapshot {
     /// Also shows the committed records behind open transactions, unless a broker may still end these.
     pub(crate) fn past_open_transactions(mut self) -> Self {
         if let TransactionState::Scanned(outcomes) = &mut self.transactions
+            && !outcomes.open().is_empty()
             && !self.view.partition.is_in_use()
         {
             *outcomes = Arc::new(outcomes.with_open_ones_aborted());
         }
         self
+    }
+
+    /// Makes the snapshot of a reader that follows the log. It waits for an open transaction even if the broker has stopped.
+    pub(crate) const fn following(mut self) -> Self {
+        if let TransactionState::OnDemand { is_followed, .. } = &mut self.transactions {
+            *is_followed = true;
+        }
+        self
+    }
+
+    /// Returns the offset at which a `read_committed` consumer would stop. In a broker's files, this scans the whole log.
+    pub(crate) fn last_stable(&self) -> Result<Offset, LogError> {
+        let stable = match self.partition.known_last_stable()? {
+            Some(stable) => stable,
+            None => self.transactions_now()?.last_stable(),
+        };
+        let end = self.partition.log_end_of(self.segments()?)?.min(self.limit());
+        Ok(end.min(stable.max(self.start()?)))
     }
 
     /// Returns a snapshot that lists the segments again, but keeps what this one knows of transactions.
@@ -138,15 +159,15 @@ impl Snapshot {
     pub const fn isolation(&self) -> Isolation {
         match self.transactions {
             TransactionState::Ignored => Isolation::ReadUncommitted,
-            TransactionState::Scanned(_) | TransactionState::StableBelow(_) => Isolation::ReadCommitted,
+            _ => Isolation::ReadCommitted,
         }
     }
 
-    /// The transactions of the whole log, if `read_committed` had to scan it.
+    /// The transactions of the whole log, if a job has scanned it or a backup has saved them.
     pub const fn transactions(&self) -> Option<&Arc<TransactionOutcomes>> {
         match &self.transactions {
             TransactionState::Scanned(outcomes) => Some(outcomes),
-            TransactionState::Ignored | TransactionState::StableBelow(_) => None,
+            _ => None,
         }
     }
 
@@ -225,17 +246,15 @@ impl Snapshot {
     /// If the partition can't be listed, or its last segment read.
     pub fn end(&self) -> Result<Offset, LogError> {
         let end = self.partition.log_end_of(self.segments()?)?.min(self.limit());
-        Ok(match self.isolation() {
-            // If a transaction began before the log start and is still open, no record is visible.
-            Isolation::ReadCommitted => end.min(self.bound().max(self.start()?)),
-            Isolation::ReadUncommitted => end,
-        })
+        // If a transaction began before the log start and is still open, no record is visible.
+        Ok(if end <= self.bound() { end } else { end.min(self.bound().max(self.start()?)) })
     }
 
     /// Like [`Self::end`], for a caller that needs no offset above `wanted`. In a bucket that may spare the last segment.
     pub(crate) fn end_up_to(&self, wanted: Offset) -> Result<Offset, LogError> {
-        let is_cheap = self.partition.has_far_files() && self.isolation() == Isolation::ReadUncommitted;
-        match self.segments()?.last().filter(|last| is_cheap && last.base >= wanted) {
+        let is_cheap = self.partition.has_far_files();
+        match self.segments()?.last().filter(|last| is_cheap && (wanted..=self.bound()).contains(&last.base))
+        {
             Some(last) => Ok(last.base.min(self.limit())),
             None => self.end(),
         }
@@ -254,21 +273,19 @@ impl Snapshot {
         })
     }
 
-    /// The last stable offset under `read_committed`, otherwise `i64::MAX`.
+    /// The last stable offset if it limits readers, otherwise `i64::MAX`. In a running broker's files, it falls once from there when
+    /// a reader meets the log's first open transaction.
     pub fn bound(&self) -> Offset {
-        match &self.transactions {
-            TransactionState::Ignored => Offset(i64::MAX),
-            TransactionState::Scanned(outcomes) => outcomes.last_stable(),
-            TransactionState::StableBelow(offset) => *offset,
-        }
+        self.transactions.bound(self)
     }
 
-    /// Returns which batches of `segment` are visible. This may read the source, so the caller must not hold a permit.
-    ///
-    /// # Errors
-    /// If the markers of the segment's transactions can't be read.
-    pub fn visibility(&self, segment: &Segment) -> Result<Visibility, LogError> {
-        self.outcomes_in(segment).map(Visibility)
+    /// Returns which batches of `segment` are visible.
+    pub(in crate::view) fn visibility(&self, segment: &Segment) -> Result<Visibility, LogError> {
+        if self.transactions().is_some_and(|outcomes| outcomes.has_missed(segment.uid) && segment.is_pinned())
+        {
+            return Err(segment.stale());
+        }
+        Ok(Visibility::new(self.transactions.clone()))
     }
 
     /// Whether `read_committed` scans the transactions of each segment apart. That may fetch the following segments.
@@ -276,33 +293,9 @@ impl Snapshot {
         matches!(self.transactions, TransactionState::StableBelow(_))
     }
 
-    /// Returns outcomes that hold for the transactions in `segment`; `None` unless the isolation is `read_committed`.
-    pub(in crate::view) fn outcomes_in(
-        &self,
-        segment: &Segment,
-    ) -> Result<Option<Arc<TransactionOutcomes>>, LogError> {
-        let TransactionState::StableBelow(offset) = self.transactions else {
-            return match self.transactions() {
-                Some(outcomes) if outcomes.has_missed(segment.uid) && segment.is_pinned() => {
-                    Err(segment.stale())
-                }
-                outcomes => Ok(outcomes.cloned()),
-            };
-        };
-        self.nearby_transactions()
-            .outcomes(&self.partition, segment, offset, self.shared.sidecars.as_ref())
-            .map(Some)
-    }
-
-    /// Fails if the records from `from` on may lack a committed transaction that retention has deleted. Call it after
-    /// [`Self::visibility`] of their segment.
+    /// Fails if the records from `from` on may lack a committed transaction that retention has deleted. Call it after reading them.
     pub(in crate::view) fn check_transactions_from(&self, from: Offset) -> Result<(), LogError> {
-        let is_in_doubt = self.scans_nearby() && from < self.nearby_transactions().expired_below();
-        // A truncation may have moved the log start back.
-        if is_in_doubt && from < self.partition.log_start()? {
-            return Err(self.partition.stale());
-        }
-        Ok(())
+        if self.scans_nearby() { self.check_not_expired(from) } else { Ok(()) }
     }
 
     /// Returns the reader for the records of `segment` that have these offsets. `format` is the one in which the caller renders.
@@ -312,7 +305,8 @@ impl Snapshot {
         format: Option<Format>,
         offsets: Range<Offset>,
     ) -> Result<BatchReader<'a>, LogError> {
-        let reader = self.reader_of_blocks(segment, format)?;
+        let mut reader = self.reader_of_blocks(segment, format)?;
+        reader.visibility.checked_from = Some(offsets.start);
         self.check_transactions_from(offsets.start)?;
         Ok(reader.within(offsets))
     }

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 
 use parking_lot::Mutex;
 
@@ -17,30 +16,16 @@ use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::problem::Problem;
 use crate::log::segment::Segment;
-use crate::log::transactions::TransactionOutcomes;
+use crate::log::transactions::Outcome;
+use crate::log::transactions::events::error_of_marker;
 use crate::storage::files::memory;
-use crate::units::{Offset, Position};
+use crate::units::{Offset, Period, Position};
 use crate::view::caches::shared::Workspace;
 use crate::view::dump::{self, entry::Tools};
 use crate::view::formats::format::Format;
 use crate::view::records::damage;
+use crate::view::records::isolation::{TransactionState, Visibility};
 use crate::view::records::partition_view::PartitionView;
-
-/// Decides which batches of one segment have visible records.
-#[derive(Debug, Clone)]
-pub struct Visibility(pub(super) Option<Arc<TransactionOutcomes>>);
-
-impl Visibility {
-    /// Whether readers see the records of a batch. Control batches have none, and `read_committed` hides aborted transactions.
-    pub fn shows(&self, batch: &Batch<'_>) -> bool {
-        let header = &batch.header;
-        if header.is_control {
-            return false;
-        }
-        let (Some(outcomes), Some(producer)) = (&self.0, header.producer_id) else { return true };
-        !(header.is_transactional && outcomes.is_aborted(producer, header.first_known()))
-    }
-}
 
 /// Reads the batches of one segment. Threads can share it.
 #[derive(Debug, Clone)]
@@ -51,6 +36,8 @@ pub(crate) struct BatchReader<'a> {
     pub(crate) format: Option<Format>,
     /// Records outside this range are left out.
     pub(crate) offsets: Range<Offset>,
+    /// So are those outside this period.
+    pub(crate) period: Option<Period>,
     pub(super) visibility: Visibility,
     pub(super) named_schemas: Option<&'a Mutex<BTreeSet<SchemaId>>>,
     /// Whether each batch is searched for schemas before its records are rendered.
@@ -62,6 +49,7 @@ pub(crate) struct BatchReader<'a> {
 pub(crate) struct Visible<'a> {
     records: Records<'a>,
     offsets: Range<Offset>,
+    period: Option<Period>,
     error: Option<BatchError>,
 }
 
@@ -80,6 +68,8 @@ pub(crate) enum BatchDamage {
     Records(BatchError),
     /// Some messages of a compressed set can't be read. The others are shown.
     Messages(BadMessages),
+    /// The marker of its transaction may be lost, so none of its records is shown.
+    LostMarker,
 }
 
 /// The schemas that have to be prepared before a batch can be rendered.
@@ -94,7 +84,8 @@ impl<'a> BatchReader<'a> {
             segment,
             format,
             offsets,
-            visibility: Visibility(None),
+            period: None,
+            visibility: Visibility::new(TransactionState::Ignored),
             named_schemas: None,
             checks_schemas: true,
         }
@@ -103,6 +94,25 @@ impl<'a> BatchReader<'a> {
     /// Leaves out the records outside `offsets`.
     pub(crate) fn within(self, offsets: Range<Offset>) -> Self {
         Self { offsets, ..self }
+    }
+
+    /// Leaves out the records outside `period`.
+    pub(crate) fn during(self, period: Option<Period>) -> Self {
+        Self { period, ..self }
+    }
+
+    /// Prepares for batches up to the offset `last`, which an earlier reader has found stable.
+    pub(in crate::view) fn of_stable_batches(mut self, last: Offset) -> Result<Self, LogError> {
+        self.visibility.reach(self.view, self.segment, last)?;
+        Ok(self)
+    }
+
+    /// Whether reading ends before a batch.
+    pub(super) fn ends_before(&self, batch: &Batch<'_>) -> Result<bool, LogError> {
+        let last = batch.header.last_offset;
+        Ok(last >= self.offsets.end
+            || last >= self.offsets.start
+                && self.visibility.ends_before(self.view, self.segment, &batch.header)?)
     }
 
     /// Prepares the schemas of another format.
@@ -153,13 +163,25 @@ impl<'a> BatchReader<'a> {
         decoder: &mut Decoder,
         work: impl FnOnce(&mut Visible<'_>) -> T,
     ) -> Result<Result<Visited<T>, Unprepared>, LogError> {
-        if batch.header.last_offset < self.offsets.start || !self.visibility.shows(batch) {
-            return Ok(Ok(Visited { result: None, damage: None }));
+        let hidden = |damage| Ok(Ok(Visited { result: None, damage }));
+        if batch.header.last_offset < self.offsets.start {
+            return hidden(None);
+        }
+        if batch.header.is_control {
+            let check = |decoder: &mut Decoder| error_of_marker(batch, decoder, &self.segment.limits());
+            return hidden(self.with_memory(batch, decoder, check)?.map(BatchDamage::Records));
+        }
+        match self.visibility.of_batch(self.view, self.segment, &batch.header)? {
+            Outcome::Committed => {}
+            Outcome::Aborted | Outcome::Open => return hidden(None),
+            Outcome::Unknown => return hidden(Some(BatchDamage::LostMarker)),
         }
         let unreadable = |error| Visited { result: None, damage: Some(BatchDamage::Records(error)) };
         self.with_memory(batch, decoder, |decoder| {
             let mut visible = match batch.readable_records(decoder, &self.segment.limits()) {
-                Ok(records) => Visible { records, offsets: self.offsets.clone(), error: None },
+                Ok(records) => {
+                    Visible { records, offsets: self.offsets.clone(), period: self.period, error: None }
+                }
                 Err(error) => return Ok(unreadable(error)),
             };
             self.check_schemas(&visible)?;
@@ -243,6 +265,7 @@ impl<'a> BatchReader<'a> {
         let problem = match damage {
             BatchDamage::Records(error) => damage::of_records(self.segment, span.0, len, first, error),
             BatchDamage::Messages(bad) => damage::of_messages(self.segment, span.0, len, &bad),
+            BatchDamage::LostMarker => damage::of_lost_marker(self.segment, span.0, len, first),
         };
         self.view.problems.note(&problem);
         problem
@@ -285,7 +308,12 @@ impl<'a> Iterator for Visible<'a> {
     fn next(&mut self) -> Option<Record<'a>> {
         loop {
             match self.records.next()? {
-                Ok(record) if self.offsets.contains(&record.offset) => return Some(record),
+                Ok(record)
+                    if self.offsets.contains(&record.offset)
+                        && self.period.is_none_or(|period| period.contains(record.timestamp)) =>
+                {
+                    return Some(record);
+                }
                 Ok(_) => {}
                 Err(error) => self.error = Some(error),
             }

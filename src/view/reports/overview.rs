@@ -15,10 +15,9 @@ use crate::log::quick_summary::QuickSummary;
 use crate::units::printable::{Printable, escape_json};
 use crate::view::formats::record_json::iso;
 use crate::view::records::partition_view::PartitionView;
-use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::configs::{ConfigRow, TopicDetails};
 use crate::view::reports::info;
-use crate::view::scope::Scope;
+use crate::view::scope::{Isolation, Scope};
 
 /// The values for one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -89,8 +88,9 @@ impl PartitionRow {
     }
 
     /// Also counts the records, if that needs no measuring.
-    pub(crate) fn counted(view: &Arc<PartitionView>) -> Self {
-        let records = info::known_records(&Snapshot::new(view.clone())).ok().flatten();
+    pub(crate) fn counted(view: &Arc<PartitionView>, isolation: Isolation) -> Self {
+        let records =
+            view.snapshot(isolation).and_then(|snapshot| info::known_records(&snapshot)).ok().flatten();
         Self { records, ..Self::of(&view.partition, view.scope) }
     }
 

@@ -19,7 +19,10 @@ pub(crate) fn known(view: &PartitionView) -> Vec<Problem> {
     let mut known = [view.partition.notes(), view.problems.met()].concat();
     if let Some(directory) = view.partition.origin.directory() {
         known.extend(verify::cheap_checks(directory));
-        known.extend(lost_ends(&view.partition).unwrap_or_default());
+        let losses = lost_ends(&view.partition).unwrap_or_default();
+        view.problems.note_faults(&losses);
+        let repairs = view.partition.repaired_gaps().unwrap_or_default();
+        known.extend(losses.into_iter().chain(repairs).map(|gap| gap.problem));
     }
     known.extend(view.problems.unsearched.lock().iter().cloned());
     for Note { offset, cause, .. } in view
@@ -38,31 +41,22 @@ pub(crate) fn known(view: &PartitionView) -> Vec<Problem> {
 }
 
 /// Returns the losses at both ends of a log. The last segment is not fetched or searched for this.
-fn lost_ends(partition: &Partition) -> Result<Vec<Problem>, LogError> {
+fn lost_ends(partition: &Partition) -> Result<Vec<Gap>, LogError> {
     let is_cheap = match partition.segments()?.last() {
         Some(last) => last.has_known_end() || last.is_local() && last.end_within(CHEAP_BYTES)?.is_some(),
         None => true,
     };
     let end = if is_cheap { partition.lost_end()? } else { None };
-    Ok(partition.lost_start()?.into_iter().chain(end).filter(Gap::is_fault).map(|gap| gap.problem).collect())
+    Ok(partition.lost_start()?.into_iter().chain(end).filter(Gap::is_fault).collect())
 }
 
-/// Reads the log as far as that is cheap, and returns all known problems. If a part of the log was not read, a line
-/// says so.
+/// Reads a stored log as far as that is cheap, and returns all known problems.
 pub(crate) fn of_partition(view: &Arc<PartitionView>) -> Vec<Problem> {
-    let source = view.partition.origin.path();
-    let unread = match info::read_to(&Snapshot::new(view.clone())) {
-        Ok(None) | Err(LogError::Stale { .. }) => None,
-        Ok(Some((next, end))) => {
-            let cause = format!(
-                "not read yet from here to {end}, where the log ends. To check everything: topicfs verify {}",
-                source.display()
-            );
-            Some(Problem::of_file(source, Kind::Unread, cause).about(next))
-        }
-        Err(error) => Some(Problem::of_file(source, Kind::Unreadable, error.to_string())),
-    };
+    let read = (!view.partition.is_live()).then(|| info::read_cheaply(&Snapshot::new(view.clone())));
     let mut problems = known(view);
-    problems.extend(unread);
+    match read {
+        None | Some(Ok(()) | Err(LogError::Stale { .. })) => {}
+        Some(Err(error)) => problems.push(Problem::unreadable(view.partition.origin.path(), &error)),
+    }
     problems
 }

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use tempfile::TempDir;
 
 use super::Cluster;
-use crate::common::mounted::{delete_cache, wait_until};
+use crate::common::mounted::wait_until;
 use crate::common::process::{Run, lossy};
 use crate::common::script::{bash, sh};
 
@@ -37,7 +37,6 @@ impl<'a> Searched<'a> {
                 assert_eq!(output, expected, "{script}: {said}");
                 let is_missing_file = expected.is_empty() && words.contains("by-key");
                 assert_eq!(status != 0, is_missing_file, "{script}: {said}");
-                delete_cache(&scratch.path().join("cache/clusters"));
             }
         }
         assert_eq!(bash(scratch.path(), "ls cache/*-keys-*").0, 0, "the index is saved");
@@ -67,7 +66,7 @@ pub(super) fn a_cached_value_is_gone_when_the_cleaner_has_removed_its_tombstone(
     cluster.produce("forgetful", 0, "deleted:old\nkept:old\n");
     let scratch = tempfile::tempdir().unwrap();
     let cat = |path: &str| {
-        let options = format!("cache_dir=$PWD/{},cluster_timeout=1m", path.replace('/', "-"));
+        let options = format!("cache=on,cache_dir=$PWD/{},cluster_timeout=1m", path.replace('/', "-"));
         bash(scratch.path(), &format!("topicfs cat -o {options} {} forgetful/{path}", cluster.source()))
     };
     assert_eq!([cat("table").1, cat("by-key/deleted").1], ["old\nold\n", "old"]);

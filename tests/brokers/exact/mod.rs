@@ -110,6 +110,18 @@ impl Cluster {
         kcat
     }
 
+    /// Brokers learn of a new partition a little after the controller. kcat refuses a partition that its broker doesn't know.
+    fn wait_for_partition(&self, topic: &str, partition: usize) {
+        for node in ["1", "2", "3"] {
+            wait_until("each broker knows the partition", || {
+                let listed =
+                    Command::new("kcat").args(["-L", "-b", self.brokers.boot(node), "-t", topic]).output();
+                String::from_utf8_lossy(&listed.unwrap().stdout)
+                    .contains(&format!("partition {partition}, leader"))
+            });
+        }
+    }
+
     /// Appends lines. The text before a `:` is the key.
     fn produce(&self, topic: &str, partition: usize, lines: &str) {
         let mut kcat = self.kcat(topic);
@@ -153,7 +165,8 @@ impl Client {
     /// `timeout` is the option `cluster_timeout`.
     fn new(source: String, timeout: &str) -> Self {
         let scratch = tempfile::tempdir().unwrap();
-        let options = format!("cache_dir={}/cache,cluster_timeout={timeout}", scratch.path().display());
+        let options =
+            format!("cache=on,cache_dir={}/cache,cluster_timeout={timeout}", scratch.path().display());
         Self { mounted: Mounted::with(&source, &options).unwrap(), source, options, scratch }
     }
 

@@ -73,6 +73,7 @@ pub(super) fn readers_of_all_partitions_get_those_that_are_added(cluster: &Clust
     for partition in 0..4 {
         if partition >= 2 {
             cluster.run("partitions", &["widened", &(partition + 1).to_string()]);
+            cluster.wait_for_partition("widened", partition);
         }
         cluster.produce("widened", partition, &lines(&format!("in {partition}"), 3));
         expected += &cluster.consume("widened", partition);
@@ -98,16 +99,20 @@ pub(super) fn a_period_has_its_late_records_or_says_what_was_not_searched(cluste
     assert_eq!(std::fs::read_to_string(exact.path("late/0/problems")).unwrap(), "");
 
     let client = Client::new(cluster.source(), "1m");
-    let (code, early, errors) = client.cat(PERIOD);
+    assert_eq!(client.cat(PERIOD), (0, expected.clone(), String::new()));
+    let near = &format!("-o by_time=near {PERIOD}");
+    let (code, early, errors) = client.cat(near);
     assert_eq!((code, &early), (0, &lines("more", 3)), "{errors}");
     assert_eq!(errors.lines().filter(|line| line.contains("not searched")).count(), 1, "{errors}");
-    assert_eq!(client.read(PERIOD).unwrap(), early);
+    assert_eq!(client.read(PERIOD).unwrap(), expected);
+    let mounted = Mounted::with(cluster.source(), "by_time=near").unwrap();
+    assert_eq!(std::fs::read_to_string(mounted.path(PERIOD)).unwrap(), early);
     wait_until("`problems` has the note", || {
-        client.read("late/0/problems").unwrap().contains("not searched")
+        std::fs::read_to_string(mounted.path("late/0/problems")).unwrap().contains("not searched")
     });
     assert_eq!(client.cat(&format!("-o by_time=exact {PERIOD}")), (0, expected, String::new()));
     // The whole log is in the cache now, and that changes nothing.
-    let (code, again, later_errors) = client.cat(PERIOD);
+    let (code, again, later_errors) = client.cat(near);
     assert_eq!((code, again), (0, early));
     let without_time = |message: &str| message.split_once(' ').map(|(_, rest)| rest.to_owned());
     assert_eq!(without_time(&later_errors), without_time(&errors));

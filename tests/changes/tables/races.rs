@@ -7,9 +7,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use topicfs::internals::caller::Caller;
+use topicfs::internals::format::snapshot::{self, ProducerEntry};
 use topicfs::internals::fs::attributes::caching::ReadMode;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::fs::names::node::{Node, ROOT_INO};
+use topicfs::internals::units::{ProducerId, Timestamp};
 use topicfs::internals::view::scope::{CHEAP_BYTES, Effort, Isolation};
 use topicfs::internals::write::append::lock::DirectoryLock;
 
@@ -61,6 +63,17 @@ fn watch_page_cache(fs: &Fs) -> Stored {
 #[test]
 fn a_last_stable_offset_is_not_paired_with_the_segments_of_a_later_compaction() {
     let directory = two_keys();
+    // Only a running broker's log with a transactional producer has a last stable offset of its own.
+    let _lock = DirectoryLock::acquire(directory.path()).unwrap();
+    let producer = ProducerEntry {
+        producer_id: ProducerId(7),
+        producer_epoch: 0,
+        coordinator_epoch: 0,
+        current_txn_first_offset: None,
+        last_timestamp: Timestamp(0),
+        last_batch: None,
+    };
+    fs::write(directory.file(0, "snapshot"), snapshot::format(&[producer])).unwrap();
     let fs = shown::open_default(directory.path());
     let Node::Partition(key) = fs.resolve("t/0").unwrap() else { panic!("no partition") };
     let view = fs.view(&key).unwrap();

@@ -78,7 +78,7 @@ fn assert_reports_doubt(directory: &Directory) {
     for path in ["t/0/table.txt", "t/table.txt", "t/0@committed/table.txt", "t/0/log", "t"] {
         let (code, text) = cat(directory, UP_TO, path);
         let is_warned = text.starts_with("kept\ntopicfs: ") && text.matches(DOUBT).count() == 1;
-        assert!(code == 0 && is_warned, "{path}: {code} {text}");
+        assert!(code == i32::from(path.contains("table")) && is_warned, "{path}: {code} {text}");
     }
     for path in ["t/0/table.txt", "t/table.txt", "t/0/by-key/hot", "t/by-key/hot.jsonl"] {
         let (code, text) = cat(directory, STRICT, path);

@@ -158,6 +158,9 @@ impl State {
         requested: &FetchPartition,
         room: &mut Room,
     ) -> Result<PartitionData, i16> {
+        if self.denies_reading {
+            return Err(ResponseError::TopicAuthorizationFailed.code());
+        }
         let broker = match self.follower {
             Some(follower) if follower == broker => self.logs[requested.partition as usize].leader,
             Some(follower) => {

@@ -53,6 +53,8 @@ pub struct State {
     pub fetch_max_bytes: usize,
     /// The brokers accept connections, but answer nothing.
     pub is_silent: bool,
+    /// The user lacks the ACL READ, but still has DESCRIBE.
+    pub denies_reading: bool,
     pub writes: Writes,
     /// The brokers make other batches for each fetch, as some services do.
     pub cuts_anew: bool,
@@ -103,6 +105,7 @@ impl SimulatedCluster {
             faults: Vec::new(),
             fetch_max_bytes: 55 << 20,
             is_silent: false,
+            denies_reading: false,
             cuts_anew: false,
             hides_history: false,
             retention: None,
@@ -171,6 +174,11 @@ pub fn line(record: &ShownRecord) -> String {
 impl Shared {
     fn answer(&self, broker: usize, request: &Received) -> Reply {
         let mut state = self.state.lock();
+        // A command that has ended leaves its read-ahead behind. That must not count as traffic of the next command.
+        let is_left_behind = || request.api != ApiKey::Produce && request.is_abandoned();
+        if is_left_behind() {
+            return Reply::Silence;
+        }
         let muted_until = state.count_request();
         let delay = state.take_fault(|fault| match fault {
             Fault::Delay(api, ms) if api == request.api => Some(Duration::from_millis(ms.into())),
@@ -183,7 +191,7 @@ impl Shared {
         while request.api == ApiKey::Produce && state.writes.is_held_up {
             self.changed.wait(&mut state);
         }
-        if state.is_silent {
+        if state.is_silent || is_left_behind() {
             return Reply::Silence;
         }
         let Traffic { requests, batch_bytes, .. } = state.traffic;

@@ -6,6 +6,7 @@ use serde_json::Value;
 use topicfs::internals::fs::error::FsError;
 use topicfs::internals::fs::mounted::Fs;
 use topicfs::internals::opened::options::UpTo;
+use topicfs::internals::view::error::ViewError;
 use topicfs::internals::view::scope::Effort;
 
 use super::{Sound, TAIL};
@@ -186,8 +187,10 @@ pub fn check_problems(fs: &Fs, archive: &Archive, up_to: UpTo) {
 /// Checks that `on_damage: error` shows the same log up to the first damage.
 pub fn check_strict(fs: &Fs, shown: &Shown) {
     let whole = shown.lines.concat();
-    let content =
-        fs.resolve("t/0/log.jsonl").and_then(|node| fs.content(0, &node)).expect("it can be opened");
+    let content = fs
+        .resolve("t/0@uncommitted/log.jsonl")
+        .and_then(|node| fs.content(0, &node))
+        .expect("it can be opened");
     let mut read = Vec::new();
     loop {
         let mut piece = Vec::new();
@@ -195,7 +198,7 @@ pub fn check_strict(fs: &Fs, shown: &Shown) {
             Ok(()) if piece.is_empty() => break assert!(read == whole, "strict: not the whole log"),
             Ok(()) => read.extend(piece),
             Err(FsError::View(error)) => {
-                assert!(error.to_string().contains("on_damage"), "{error}");
+                assert!(matches!(error, ViewError::Damaged { .. } | ViewError::Incomplete(_)), "{error}");
                 break;
             }
             Err(error) => panic!("{error}"),

@@ -86,8 +86,8 @@ impl LocalSource {
     pub fn of_files(open_files: NonZeroUsize, limits: Limits) -> Arc<SharedSource> {
         let pool = Arc::new(FilePool::new(open_files));
         let source = Self::new(Root::Files, false, pool, limits);
-        let (name, listings) = (source.path().clone(), Arc::default());
-        Arc::new(SharedSource { source: Arc::new(source), name, listings, limits })
+        let name = source.path().clone();
+        SharedSource::new(Arc::new(source), name, Arc::default(), limits)
     }
 
     /// The directory or file that SOURCE named.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::log::LogError;
+use crate::log::partition::fetch_ahead;
 use crate::units::{Offset, Timestamp};
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
@@ -51,6 +52,8 @@ pub(super) struct Reader {
     weight: usize,
     /// The index of the partition that was loaded last, and how often in a row.
     streak: (usize, usize),
+    /// The position in the file that the last fetch for searches lasts until, and the bytes of the search that has caused it.
+    fetched: (u64, u64),
 }
 
 /// The position in one partition.
@@ -94,6 +97,7 @@ impl Reader {
             heads: BinaryHeap::new(),
             weight: 0,
             streak: (0, 0),
+            fetched: (0, 0),
         }
     }
 
@@ -134,6 +138,10 @@ impl Reader {
             if self.at == 0 {
                 cursor.begin_chunks(round.len(), max_weight)?;
             }
+        }
+        if self.next_round == 1 {
+            let mut empty = self.cursors.iter().filter(|cursor| cursor.end <= cursor.share.range().start);
+            empty.try_for_each(|cursor| cursor.share.check_lost_end())?;
         }
         let cursors = round.iter().map(|(index, _)| &self.cursors[*index]);
         let unfinished = cursors.filter(|cursor| cursor.next < cursor.end);
@@ -195,7 +203,11 @@ impl Reader {
         let Some((head, weight)) = cursor.rendered.as_ref().and_then(|one| Some((one.head()?, one.weight())))
         else {
             cursor.restart();
-            return Ok(());
+            // Later rounds have only the records that a running broker has added.
+            if self.next_round == 1 {
+                cursor.share.check_lost_end()?;
+            }
+            return self.fetch_for_searches(index);
         };
         let place = Reverse((cursor.share.records.passing().filter.merge_time(head.timestamp), index));
         self.heads.push(place);
@@ -207,6 +219,26 @@ impl Reader {
             }
             self.unload(index);
         }
+        Ok(())
+    }
+
+    /// Fetches ahead in the other partitions, after one has searched for late records. They will search about as far, and each
+    /// would wait for round trips of its own.
+    fn fetch_for_searches(&mut self, ended: usize) -> Result<(), ViewError> {
+        let (bytes, (until, last_bytes)) = (self.cursors[ended].share.records.searched_bytes(), self.fetched);
+        if bytes == 0 || self.at < until && bytes <= 2 * last_bytes {
+            return Ok(());
+        }
+        let mut wants = Vec::new();
+        for Cursor { share, next, .. } in &self.cursors {
+            if share.partition().is_live() && share.records.searched_bytes() < bytes {
+                let offsets = share.records.first_offset()?.map(|first| first.max(*next)..share.range().end);
+                wants.extend(offsets.map(|offsets| (&**share.partition(), offsets)));
+            }
+        }
+        // The rest of the period lies before each search.
+        fetch_ahead(&wants, bytes + bytes / 2);
+        self.fetched = (self.at + 1 + wants.len() as u64 * bytes / 8, bytes);
         Ok(())
     }
 

@@ -4,8 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::log::LogError;
-use crate::log::partition::{Partition, announce};
+use crate::log::partition::{ALL_OFFSETS, Partition, announce};
 use crate::units::Offset;
+use crate::view::error::ViewError;
 use crate::view::files::record_file::RecordFile;
 use crate::view::find::filtered::Filtered;
 use crate::view::find::passing::{Filter, Passing};
@@ -21,12 +22,12 @@ pub struct Share {
 }
 
 impl Share {
-    /// Creates a share. It grows with the log if its range ends at `i64::MAX`.
-    pub(crate) fn new(passing: Passing, format: Format) -> Self {
+    /// Creates one of so many shares. It grows with the log if its range ends at `i64::MAX`.
+    pub(crate) fn new(passing: Passing, format: Format, shares: usize) -> Self {
         let Passing { view, isolation, range, .. } = &passing;
         let whole = || Arc::new(RecordFile::new(view.clone(), *isolation, format, range.start, None));
         let growing = (range.end == Offset(i64::MAX)).then(whole);
-        Self { records: Filtered::new(passing, format), growing }
+        Self { records: Filtered::new(passing, format, shares), growing }
     }
 
     pub(super) fn partition(&self) -> &Arc<Partition> {
@@ -39,6 +40,19 @@ impl Share {
         Ok(self.growing.is_some()
             && *filter == Filter::Everything
             && range.start <= self.partition().log_start()?)
+    }
+
+    /// Obeys `on_damage` if the share ends with a log that has lost its end. The lost records may be the next ones of the merge.
+    pub(super) fn check_lost_end(&self) -> Result<(), ViewError> {
+        let (passing, Range { start, end }) = (self.records.passing(), self.range());
+        if !passing.view.scope.stops_at_faults() || self.partition().is_live() {
+            return Ok(());
+        }
+        let snapshot = passing.snapshot()?;
+        if snapshot.end_up_to(end.next())? <= end && self.partition().may_lack_end()? {
+            snapshot.obey(snapshot.gaps_after(&(start..ALL_OFFSETS.end))?)?;
+        }
+        Ok(())
     }
 
     pub(super) fn range(&self) -> Range<Offset> {

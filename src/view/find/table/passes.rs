@@ -97,6 +97,6 @@ impl Table {
         let text = format!(
             "compaction removed records during each of {MAX_PASSES} passes over the log, so the table may lack keys"
         );
-        obey(view(lane), Cause::Unexplained, text)
+        obey(view(lane), Cause::Deleted, text)
     }
 }

@@ -15,7 +15,6 @@ use crate::view::error::ViewError;
 use crate::view::find::cursor::Cursor;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::coordinators::files::push_json_line;
-use crate::view::scope::Isolation;
 
 /// The file is made in memory. A commit takes about 150 bytes in it.
 const MAX_COMMITS: usize = 200_000;
@@ -57,8 +56,8 @@ pub(crate) fn commits_jsonl(snapshot: &Snapshot, group: &[u8]) -> Result<Vec<u8>
         ControlFlow::Continue(())
     })?;
     let has_transactions = commits.iter().any(|commit| commit.transaction.is_some());
-    let decided = has_transactions.then(|| snapshot.with_isolation(Isolation::ReadCommitted)).transpose()?;
-    let outcomes = decided.as_ref().and_then(Snapshot::transactions).cloned().unwrap_or_default();
+    let is_scanned = has_transactions && !snapshot.partition.is_live();
+    let outcomes = is_scanned.then(|| snapshot.transactions_now()).transpose()?.unwrap_or_default();
     let (mut out, name) = (Vec::new(), &snapshot.partition.name);
     let earlier = (left_out > 0).then(|| {
         format!(

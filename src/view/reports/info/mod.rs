@@ -20,8 +20,8 @@ use crate::log::source::Origin;
 use crate::log::source::local::tiered;
 use crate::log::transactions::{OpenTxn, TransactionOutcomes, open_at_end};
 use crate::storage::files;
+use crate::units::ProducerId;
 use crate::units::printable::escape_json;
-use crate::units::{Offset, ProducerId};
 use crate::view::caches::summary::{CODECS, Summary};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::configs::{ConfigRow, TopicDetails};
@@ -188,8 +188,8 @@ fn how_to_measure(snapshot: &Snapshot) -> Result<String, LogError> {
         );
     }
     let option = match snapshot.isolation() {
-        Isolation::ReadUncommitted => "",
-        Isolation::ReadCommitted => " -o isolation=read_committed",
+        Isolation::ReadCommitted => "",
+        Isolation::ReadUncommitted => " -o isolation=read_uncommitted",
     };
     Ok(format!("topicfs index{option} measures the log, up to a segment that is corrupt or still growing"))
 }
@@ -224,9 +224,10 @@ fn log_info(snapshot: &Snapshot, measured: &Measured) -> Result<LogInfo, LogErro
     };
     let last = measured::last_record(snapshot)?;
     let decided = match snapshot.transactions() {
-        Some(transactions) => Some(transactions.clone()),
+        // The snapshot's own outcomes may pass the open transactions.
+        Some(_) => Some(snapshot.transactions_now()?),
         // The measurement ends before the open transactions.
-        None if snapshot.isolation() == Isolation::ReadCommitted => None,
+        None if snapshot.bound() < partition.log_end()? => snapshot.log_transactions().tracked(),
         None => transactions(partition, measured)?,
     };
     let last_stable = partition.known_last_stable()?.or_else(|| Some(decided.as_ref()?.last_stable()));
@@ -371,12 +372,9 @@ pub(super) fn known_records(snapshot: &Snapshot) -> Result<Option<u64>, LogError
     Ok(measured.is_whole.then_some(measured.records))
 }
 
-/// Reads the log as far as that is cheap. Returns the offset that was reached and the end of the log; `None` if
-/// everything was read.
-pub(super) fn read_to(snapshot: &Snapshot) -> Result<Option<(Offset, Offset)>, LogError> {
-    let measured = Measured::of(snapshot, CHEAP_BYTES)?;
-    let end = snapshot.end()?;
-    Ok((measured.measured_to < end).then_some((measured.measured_to, end)))
+/// Reads the log as far as that is cheap, which notes its damage.
+pub(super) fn read_cheaply(snapshot: &Snapshot) -> Result<(), LogError> {
+    Measured::of(snapshot, CHEAP_BYTES).map(drop)
 }
 
 /// Returns the word for the end of a segment.
