@@ -65,7 +65,7 @@ def server(directory: Path) -> Iterator[None]:
 
 
 def options(directory: Path, port: int) -> str:
-    return f"-ocache_dir={directory}/cache,s3.endpoint=http://{HOST}:{port}"
+    return f"-ocache=on,cache_dir={directory}/cache,s3.endpoint=http://{HOST}:{port}"
 
 
 def clear_cache(directory: Path) -> None:

@@ -149,7 +149,7 @@ class Bench:
                     yield Session("", point, pid)
             else:
                 kcat = f'kcat() {{ command {shlex.join(TUNED_KCAT)} -F {source.name} "$@"; }}'
-                topicfs = f'topicfs() {{ command {shlex.quote(TOPICFS)} "$1" -o cache_dir={shlex.quote(cache)} -o {shlex.quote(self.option)} {source.name} "$2"; }}'
+                topicfs = f'topicfs() {{ command {shlex.quote(TOPICFS)} "$1" -o cache_dir={shlex.quote(cache)} -o {shlex.quote(self.option)} {source.name} "${{@:2}}"; }}'
                 yield Session(f"{kcat}\n{topicfs}", str(self.directory))
 
     def run(self, job: Job, client: Client, sink: str) -> Result | None:

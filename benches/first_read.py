@@ -15,7 +15,6 @@ import fnmatch
 import functools
 import os
 import shlex
-import shutil
 import statistics
 import subprocess
 import sys
@@ -150,7 +149,6 @@ def measure_keys(directory: Path, topic: str, rounds: int) -> None:
     """Searches the cluster for one key after the other. Only the first search has no index, and none has cached records."""
 
     def search(cache: str, *words: str) -> tuple[float, int]:
-        shutil.rmtree(Path(cache, "clusters"), ignore_errors=True)
         before = int(LOOPBACK_BYTES.read_text())
         seconds = piped(TOPICFS, "cat", "-o", f"cache_dir={cache}", SOURCE, *words).seconds
         return seconds, int(LOOPBACK_BYTES.read_text()) - before

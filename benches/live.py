@@ -60,7 +60,8 @@ def main(directory, topic="kib", rounds="9"):
             arguments = ["-o", f"cache_dir={cache}", SOURCE, log]
             timed("topicfs tail -n 10", TOPICFS, "tail", "-n", "10", *arguments)
             timed("topicfs cat, first", TOPICFS, "cat", *arguments)
-            timed("topicfs cat, again", TOPICFS, "cat", *arguments)
+            timed("topicfs cat, cache=on, first", TOPICFS, "cat", "-o", "cache=on", *arguments)
+            timed("topicfs cat, cache=on, again", TOPICFS, "cat", "-o", "cache=on", *arguments)
         copy("cp of the broker's files")
         with mounted(directory, f"{directory}/data") as (point, _):
             timed("cat log of the directory, first", "cat", f"{point}/{log}")

@@ -4,7 +4,7 @@
   benches/searching.py DIR [ROUNDS [PATTERN...]]
 
 The first run creates the broker's data in DIR (5 GB): the sets of make-data.sh, and some topics of copying.py. The programs search for an id that no record
-has, in turns. A cluster is searched with an empty cache, and then again. At 40 ms the user has only the right READ. Patterns such as 'lz4-*' choose topics.
+has, in turns. A cluster is searched without options, and then twice with cache=on. At 40 ms the user has only the right READ. Patterns such as 'lz4-*' choose topics.
 
 TOPICFS is the program (default `topicfs` in PATH). The ports are those of far.py.
 """
@@ -48,7 +48,8 @@ def scripts(directory: Path, scratch: Path, topic: str, route: Route | None) -> 
         return {"cat | rg": shlex.join([TOPICFS, "cat", *options, str(source), f"{topic}/*/log"]) + f" | rg {NEEDLE}", "grep": grep}
     source.write_text("\n".join([f"bootstrap.servers={HOST}:{route.value}", *([] if route == Route.LOOPBACK else LOGIN)]) + "\n")
     kcat = [*TUNED_KCAT, *(LARGE_FETCHES if topic in SETS else []), "-F", str(source), "-C", "-e", "-K:", "-t", topic]
-    return {"kcat | rg": f"{shlex.join(kcat)} | rg {NEEDLE}", "grep": grep, "again": grep}
+    kept = f"{grep} -o cache=on"
+    return {"kcat | rg": f"{shlex.join(kcat)} | rg {NEEDLE}", "grep": grep, "cache=on": kept, "again": kept}
 
 
 def measure(directory: Path, rounds: int, topic: str, route: Route | None) -> str:

@@ -44,7 +44,7 @@ class Question:
 
     @property
     def directory(self) -> str:
-        return f"{self.topic.value}/{'all' if self.partition is None else self.partition}{'@committed' if self.is_committed else ''}"
+        return f"{self.topic.value}/{'all' if self.partition is None else self.partition}{'' if self.is_committed else '@uncommitted'}"
 
     def file(self, name: str) -> str:
         extension = ".jsonl" if self.is_json else ".txt" if "/" in name else ""

@@ -28,7 +28,7 @@ FAILING_FAST_S = 2
 DISK_LAG_S = 2
 REPEAT_WARNING = "will print records again"
 MISSING = re.compile("No such file|no such|does not exist|doesn't exist")
-MERGED_AND_GROWING = re.compile(r"/all(@committed)?/(log|tail)(\.jsonl)?( |$)")
+MERGED_AND_GROWING = re.compile(r"/all(@uncommitted)?/(log|tail)(\.jsonl)?( |$)")
 REMOVED_IN_MOUNT = re.compile("Stale file handle|replaced while being copied|No such file")
 
 
@@ -91,6 +91,10 @@ class Case:
         self.fresh_at = answer.started_at - FRESH_S
         self.is_merged_and_growing = not answer.is_command and MERGED_AND_GROWING.search(" ".join(answer.command)) is not None
         self.had_outage = outage_between(ledger, answer.route, answer.started_at, answer.ended_at)
+        # A command can't know that the broker will start again. So open transactions, which a restart aborts, don't hold it back.
+        restarts = (outage for outage in ledger.outages if outage.name == "restarts")
+        met_restart = any(outage.start <= answer.ended_at and answer.started_at <= outage.end for outage in restarts)
+        self.reads_stopped_broker = met_restart and answer.is_command and answer.route.kind == Kind.DIRECTORY
 
     def findings(self) -> Iterator[Finding]:
         shape, status = self.question.shape, self.answer.status
@@ -137,7 +141,7 @@ class Case:
         return records
 
     def _may_show(self, record: Record, at: float) -> bool:
-        is_decided = not self.question.is_committed or all(transaction.ending_at <= at for transaction in record.blockers)
+        is_decided = not self.question.is_committed or self.reads_stopped_broker or all(transaction.ending_at <= at for transaction in record.blockers)
         is_in_period = record.timestamp_ms + 1 >= (self.fresh_at - self.question.last_s) * 1000
         return self.question.selects(record) and record.sent_at <= at and is_decided and is_in_period
 
@@ -170,6 +174,14 @@ class Case:
                 records = records[records.index(lasting[-self.question.most]) :]
         return [record for record in records if self._went_during_read(record)]
 
+    def _asks_for_deleted_offset(self) -> bool:
+        """Offset 0 means the earliest, and compaction leaves the log start where it is."""
+        question = self.question
+        if question.offsets.start == 0 or question.topic == Topic.COMPACTED:
+            return False
+        later = (record for record in self.log.recent if record.partition == question.partition and record.offset >= question.offsets.start)
+        return any(record.may_be_gone(self.answer.ended_at + self.lag_s) for record in later)
+
     def _error(self) -> Finding:
         answer = self.answer
         is_crash = answer.status not in (1, 2) or "panicked" in answer.stderr
@@ -181,6 +193,8 @@ class Case:
                 return Finding(None, "timeout just after an outage")
             if (answer.is_command or REMOVED_IN_MOUNT.search(answer.stderr)) and self._removed_during_read():
                 return Finding(None, f"error while its records were removed: {message}")
+            if (answer.is_command or "Input/output error" in answer.stderr) and self._asks_for_deleted_offset():
+                return Finding(None, f"error for a deleted start offset: {message}")
         law = 1 if answer.is_followed and not answer.is_command and "Stale" in message else 2
         return Finding(law, f"error: {message}", f"expected status 0. Records of the file that were removed meanwhile: {len(self._removed_during_read())}")
 

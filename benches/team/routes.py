@@ -41,7 +41,7 @@ class Route:
         return self.point.with_suffix(".log")
 
     def command(self, *words: str, path: str) -> list[str]:
-        options = [f"cache_dir={self.directory / 'cache'}", f"tail_records={TAIL_RECORDS}", *self.options]
+        options = ["cache=on", f"cache_dir={self.directory / 'cache'}", f"tail_records={TAIL_RECORDS}", *self.options]
         return [str(self.directory / "topicfs"), *words, "-o", ",".join(options), self.source, path]
 
     @contextlib.contextmanager
