@@ -128,6 +128,9 @@ pub enum BatchError {
         /// The number of these bytes.
         got: usize,
     },
+    /// The key of a control record is missing or too short, or has a negative version.
+    #[error("the key of its control record is not valid")]
+    ControlKey,
     /// A compressed message contains no messages.
     #[error("the compressed message holds no messages")]
     EmptySet,

@@ -91,6 +91,22 @@ pub fn plain_batch(records: impl IntoIterator<Item = ShownRecord>) -> Vec<u8> {
     batch(&Plan::of(records.into_iter().collect(), Compression::None))
 }
 
+/// Gives the first record of a batch a wrong length, and corrects the checksum.
+pub fn spoil_records(batch: &mut [u8]) {
+    spoil(batch, 61, 0x7e);
+}
+
+/// Gives the key of a marker a negative version, and corrects the checksum.
+pub fn spoil_control_key(batch: &mut [u8]) {
+    spoil(batch, 66, 0x80);
+}
+
+fn spoil(batch: &mut [u8], position: usize, byte: u8) {
+    batch[position] = byte;
+    let checksum = crc32c::crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&checksum.to_be_bytes());
+}
+
 /// Returns one entry; uncompressed messages of magic 0 and 1 make one entry each.
 pub fn encode(plan: &Plan) -> Vec<Entry> {
     let entry = |bytes, first, last, records| Entry {

@@ -4,8 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use super::run;
-use super::selections::{FIRST_SECOND, KEYS, spoil_records, whole_and_broken};
+use super::selections::{FIRST_SECOND, KEYS, whole_and_broken};
 use super::table::{FIRST, LAST, MIDDLE, data};
+use crate::common::batches::spoil_records;
 use crate::common::model::Numbers;
 use crate::common::mounted::{Mounted, has};
 use crate::common::salvaged::scratch;

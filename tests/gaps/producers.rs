@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::run;
+use crate::common::batches::{spoil_control_key, spoil_records};
 use crate::common::fake_cluster::FakeCluster;
 use crate::common::ledger::{Ledger, time_of};
 use crate::common::model::{Model, Numbers};
@@ -23,6 +24,20 @@ enum Damage {
     LostLog,
     Cut,
     Zeros,
+    /// The segment's first marker has a malformed record, but a right checksum.
+    MarkerRecord,
+    /// The segment's first marker has a malformed key, but a right checksum.
+    MarkerKey,
+}
+
+impl Damage {
+    const fn of_disk(seed: u64) -> Self {
+        [Self::None, Self::FlippedBit, Self::LostLog, Self::Cut, Self::Zeros][seed as usize % 5]
+    }
+
+    const fn passes_broker(self) -> bool {
+        matches!(self, Self::FlippedBit | Self::MarkerRecord | Self::MarkerKey)
+    }
 }
 
 /// A script that prints JSON lines, and the timestamps that it asks for.
@@ -38,7 +53,19 @@ fn commands_and_mounts_give_the_producers_log_or_fail() {
     if has("tar") {
         // With seed 49, a late record lies between the damage and the first valid record of the period.
         // With 111, a cluster has a corrupt marker behind its last stable offset.
-        (0..scaled(20)).chain([49, 111]).for_each(|seed| check(seed, shell_questions, Path::new("")));
+        for seed in (0..scaled(20)).chain([49, 111]) {
+            check(seed, Damage::of_disk(seed), shell_questions, Path::new(""));
+        }
+    }
+}
+
+#[test]
+fn a_marker_that_cannot_be_read_changes_no_outcome() {
+    if has("tar") {
+        for seed in 0..scaled(6) {
+            let damage = [Damage::MarkerKey, Damage::MarkerRecord][seed as usize % 2];
+            check(seed, damage, shell_questions, Path::new(""));
+        }
     }
 }
 
@@ -46,7 +73,7 @@ fn commands_and_mounts_give_the_producers_log_or_fail() {
 #[ignore = "needs Python packages"]
 fn python_gives_the_producers_log_or_fails() {
     let Some(bin) = python::with_packages().filter(|_| has("tar")) else { return };
-    (0..scaled(5)).for_each(|seed| check(100 + seed, python_questions, &bin));
+    (0..scaled(5)).for_each(|seed| check(100 + seed, Damage::of_disk(seed), python_questions, &bin));
 }
 
 fn shell_questions(period: &Range<i64>) -> Vec<Question> {
@@ -73,7 +100,7 @@ for offset in topicfs.read(sys.argv[1], "t/0"{arguments}).read_all()["offset"].t
     vec![(script(""), ALL_TIMES), (script(&bounds), period.clone())]
 }
 
-fn check(seed: u64, questions: Questions, bin: &Path) {
+fn check(seed: u64, damage: Damage, questions: Questions, bin: &Path) {
     let mut numbers = Numbers::new(seed);
     let mut ledger = Ledger::random(&mut numbers);
     // Each segment that is damaged has a successor, and the last one has a record.
@@ -82,8 +109,6 @@ fn check(seed: u64, questions: Questions, bin: &Path) {
     ledger.send(None);
     let start = [0, numbers.below(ledger.model.log_end() as usize) as i64 / 2][numbers.below(2)];
     ledger.model.checkpoint = Some(start.min(ledger.first_open().unwrap_or(start)));
-    let damage =
-        [Damage::None, Damage::FlippedBit, Damage::LostLog, Damage::Cut, Damage::Zeros][seed as usize % 5];
     let place = numbers.below(ledger.model.segments.len() - 1);
     let directory = scratch();
     write_sources(directory.path(), &ledger, damage, place);
@@ -95,7 +120,8 @@ fn check(seed: u64, questions: Questions, bin: &Path) {
         (path("d"), ledger.committed.clone(), damage == Damage::None),
         (path("d.tar"), ledger.committed.clone(), damage == Damage::None),
         (path("cut.tar"), ledger.committed.clone(), false),
-        (cluster.spec(), ledger.stable(), damage != Damage::FlippedBit),
+        (path("backup"), ledger.committed.clone(), damage == Damage::None),
+        (cluster.spec(), ledger.stable(), !damage.passes_broker()),
     ];
     for (source, committed, is_sound) in sources {
         let Some(mounted) = Mounted::new(&source) else { return };
@@ -121,7 +147,8 @@ fn offsets_in(lines: &str) -> Vec<i64> {
     lines.lines().map(offset).collect()
 }
 
-/// Makes the data directory `d` with damage in one segment, its archive `d.tar`, and `cut.tar`, which lacks the last third.
+/// Makes the data directory `d` with damage in one segment, its `backup`, its archive `d.tar`, and `cut.tar`, which lacks
+/// the last third.
 fn write_sources(root: &Path, ledger: &Ledger, damage: Damage, place: usize) {
     let whole = ledger.directory();
     let end = ledger.model.log_end();
@@ -140,21 +167,27 @@ fn write_sources(root: &Path, ledger: &Ledger, damage: Damage, place: usize) {
     let middle = bytes.len() / 2;
     match damage {
         Damage::None | Damage::LostLog => {}
-        Damage::FlippedBit => bytes = served(&ledger.model, damage, place).segments[place].bytes(),
+        Damage::FlippedBit | Damage::MarkerRecord | Damage::MarkerKey => {
+            bytes = served(&ledger.model, damage, place).segments[place].bytes();
+        }
         Damage::Cut => bytes.truncate(middle),
         Damage::Zeros => bytes[middle..].fill(0),
     }
     if damage == Damage::LostLog { fs::remove_file(path) } else { fs::write(path, bytes) }.unwrap();
     run(root, 0, "tar -b1 --sort=name -cf d.tar d; head -c $(($(wc -c < d.tar) * 2 / 3)) d.tar > cut.tar");
+    run(root, 0, "topicfs backup d backup || [ $? = 1 ]");
 }
 
-/// Returns the log of a cluster. Of the kinds of damage, only a flipped bit passes a broker.
+/// Returns the log of a cluster, which has only the damage that passes a broker.
 fn served(model: &Model, damage: Damage, place: usize) -> Model {
     let mut model = model.clone();
-    if damage == Damage::FlippedBit {
-        let entries = &mut model.segments[place].entries;
-        let middle = entries.len() / 2;
-        *entries[middle].bytes.last_mut().unwrap() ^= 1;
+    let entries = &mut model.segments[place].entries;
+    let middle = entries.len() / 2;
+    match (damage, entries.iter().position(|entry| entry.marker.is_some())) {
+        (Damage::FlippedBit, _) => *entries[middle].bytes.last_mut().unwrap() ^= 1,
+        (Damage::MarkerRecord, Some(marker)) => spoil_records(&mut entries[marker].bytes),
+        (Damage::MarkerKey, Some(marker)) => spoil_control_key(&mut entries[marker].bytes),
+        _ => {}
     }
     model
 }

@@ -9,7 +9,7 @@ use kafka_protocol::records::Compression;
 
 use super::readers::{Answer, ON_DAMAGE, Source};
 use super::run;
-use crate::common::batches::Plan;
+use crate::common::batches::{Plan, spoil_records};
 use crate::common::model::Numbers;
 use crate::common::salvaged::scratch;
 use crate::common::shown::ShownRecord;
@@ -179,11 +179,4 @@ fn break_at(partition: &Path, offset: i64, seed: u64) -> &'static str {
     }
     fs::write(path, bytes).unwrap();
     fault
-}
-
-/// Gives the first record of a batch a wrong length, and corrects the checksum.
-pub(super) fn spoil_records(batch: &mut [u8]) {
-    batch[61] = 0x7e;
-    let checksum = crc32c::crc32c(&batch[21..]);
-    batch[17..21].copy_from_slice(&checksum.to_be_bytes());
 }

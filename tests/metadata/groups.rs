@@ -5,9 +5,10 @@ use std::fs;
 use std::io::Write as _;
 use std::path::Path;
 
-use crate::common::batches::{Plan, encode};
+use crate::common::batches::{Plan, encode, spoil_control_key, spoil_records};
 use crate::common::fixtures;
 use crate::common::mounted::{Mounted, topicfs};
+use crate::common::script::bash;
 use crate::common::shown::{self, ShownRecord, open_default, text};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
@@ -190,6 +191,23 @@ fn new_commits_are_seen_and_aborted_ones_never_count() {
     // The source doesn't hold the topic, so its end and the lag are unknown.
     let line = text(&fs, "groups.tsv");
     assert_eq!(columns(line.lines().next().expect("a line"))[5], "-", "{line}");
+}
+
+#[test]
+fn an_abort_marker_that_cannot_be_read_fails_the_groups() {
+    for spoil in [spoil_records, spoil_control_key] {
+        let directory = tempfile::tempdir().expect("a directory");
+        let partition = directory.path().join("__consumer_offsets-0");
+        let mut abort = Plan::marker(2, 1, false).bytes();
+        spoil(&mut abort);
+        let plain = Plan::of(vec![commit(0, 5)], Compression::None).bytes();
+        // The next marker would commit the aborted offset.
+        let log = [plain, in_transaction(1, 100, 1).bytes(), abort, Plan::marker(3, 1, true).bytes()];
+        fs::create_dir(&partition).expect("a partition");
+        fs::write(partition.join("00000000000000000000.log"), log.concat()).expect("a segment");
+        let (status, shown, said) = bash(directory.path(), "topicfs groups . g");
+        assert!(status == 1 && said.contains("__consumer_offsets"), "{status}: {shown}{said}");
+    }
 }
 
 #[test]

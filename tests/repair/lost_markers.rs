@@ -6,6 +6,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
+use crate::common::batches::spoil_control_key;
 use crate::common::model::Numbers;
 use crate::common::salvaged::{base_of, batches, files};
 use crate::common::sample;
@@ -87,6 +88,24 @@ fn a_repair_keeps_the_outcome_of_each_transaction() {
         let (_, kinds, _) = bash(directory.path(), "topicfs verify -q data | cut -f 5 | sort -u");
         assert!(["", "hole\n"].contains(&&*kinds), "seed {seed}: {kinds}");
     }
+}
+
+#[test]
+fn a_repair_replaces_markers_whose_keys_are_not_valid() {
+    let directory = sample::data();
+    let partition = directory.path().join("data/payments-0");
+    let expected = outcomes(&partition);
+    let log = partition.join("00000000000000000000.log");
+    let mut all = batches(&fs::read(&log).unwrap());
+    all.iter_mut()
+        .filter(|batch| is_marker(batch) && batch[69] == 0)
+        .for_each(|abort| spoil_control_key(abort));
+    fs::write(&log, all.concat()).unwrap();
+    let read = || bash(directory.path(), "topicfs cat data payments > /dev/null").2;
+    assert!(read().contains("the key of its control record is not valid"));
+    let (status, report, said) = bash(directory.path(), REPAIR);
+    assert!(status == 0 && outcomes(&partition) == expected, "{report}{said}");
+    assert!(!read().contains("control record"));
 }
 
 #[test]

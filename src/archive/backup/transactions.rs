@@ -61,7 +61,7 @@ pub(crate) fn events_in(store: &Store, file: &Document, from: Offset) -> Result<
     let mut decoder = Decoder::default();
     let mut rest = &bytes[..];
     while let Ok(batch) = Batch::peek(rest) {
-        let event = TxnEvent::of(&batch, &mut decoder, &Limits::default());
+        let Ok(event) = TxnEvent::of(&batch, &mut decoder, &Limits::default()) else { return Ok(None) };
         event.filter(|event| event.offset >= from).inspect(|event| events.add(*event));
         rest = &rest[batch.bytes.len()..];
     }

@@ -195,8 +195,10 @@ impl Table {
     fn add_batch(&mut self, batch: &Batch<'_>, decoder: &mut Decoder, limits: &Limits) {
         let header = &batch.header;
         if header.is_control {
-            if let Some(event) = TxnEvent::of(batch, decoder, limits) {
-                self.end_transaction(&event);
+            match TxnEvent::of(batch, decoder, limits) {
+                Ok(Some(marker)) => self.end_transaction(&marker),
+                Ok(None) => {}
+                Err(_) => self.has_inner_damage = true,
             }
             return;
         }

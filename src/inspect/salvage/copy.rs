@@ -237,7 +237,13 @@ impl<'a> Copier<'a> {
         } else if let Err(fault) = self.producers.check(&batch.header, &contents) {
             self.leave(place, batch, first, &fault);
         } else {
-            self.keep(place, batch, &contents)?;
+            match TxnEvent::of(batch, &mut self.decoder, &place.source.limits) {
+                Ok(event) => {
+                    self.keep(place, batch, &contents)?;
+                    event.inspect(|event| self.markers.add(event));
+                }
+                Err(error) => self.leave(place, batch, first, &error),
+            }
         }
         Ok(())
     }
@@ -277,7 +283,6 @@ impl<'a> Copier<'a> {
         segment.append(&new_batch)?;
         segment.indexes.abort(self.producers.append(header, contents).ok().flatten());
         self.current = Some(segment);
-        TxnEvent::of(batch, &mut self.decoder, &place.source.limits).inspect(|event| self.markers.add(event));
         if let Some(epoch) = epoch {
             self.epochs.append(epoch, first);
         }

@@ -121,7 +121,11 @@ impl Work for Collecting<'_> {
         let unreadable = Occupancy { first: last, last, records: 0 };
         let occupancy = reader.occupancy(batch, &mut workspace.decoder)?.unwrap_or(unreadable);
         batches.limits = reader.segment.limits();
-        let event = TxnEvent::of(batch, &mut workspace.decoder, &batches.limits);
+        // Readers trust the saved outcomes unless the log has a loss. So a marker that can't be read must become one.
+        let event = match reader.event(batch, &mut workspace.decoder)? {
+            Ok(event) => event,
+            Err(damage) => return Ok(Some(damage)),
+        };
         let keys = self.0.get(lane);
         let records =
             keys.and_then(|keys| facts::of_batch(batch, *keys, &mut workspace.decoder, &batches.limits));

@@ -280,7 +280,10 @@ impl Work for Decoding {
 
     fn add(&self, input: InBatch<'_>, batches: &mut Self::Output) -> Result<Option<BatchDamage>, LogError> {
         let InBatch { reader, batch, .. } = input;
-        let event = TxnEvent::of(batch, &mut input.workspace.decoder, &reader.segment.limits());
+        let event = match reader.event(batch, &mut input.workspace.decoder)? {
+            Ok(event) => event,
+            Err(damage) => return Ok(Some(damage)),
+        };
         let mut records = Vec::new();
         let damage = match reader.view.partition.name.topic.as_str() {
             TRANSACTIONS_TOPIC => {

@@ -198,7 +198,7 @@ impl Work for RenderWork<'_> {
             undo(out);
         }
         if self.split.is_some_and(|split| split.is_indexed) && (is_shown || batch.header.is_control) {
-            out.transactions.extend(TxnEvent::of(batch, &mut workspace.decoder, &reader.segment.limits()));
+            out.transactions.extend(reader.event(batch, &mut workspace.decoder)?.unwrap_or_default());
         }
         // A range of batches keeps its markers, and the batches that the cleaner has emptied. Two splits may share such a batch.
         let is_kept = match is_shown {

@@ -6,7 +6,7 @@ use super::entry::{DAMAGE, ENVELOPED, Entry, FRAMED, MISFITS};
 use super::hash::hash;
 use super::keying::{Keying, Misfits};
 use crate::format::batch::{Batch, Decoder, Limits};
-use crate::log::transactions::events::error_of_marker;
+use crate::log::transactions::events::TxnEvent;
 use crate::units::{Offset, Position};
 
 /// Collects the entries of batches.
@@ -37,7 +37,7 @@ impl EntryCollector {
     ) -> io::Result<()> {
         let begun = self.entries.len();
         let is_readable = if batch.header.is_control {
-            error_of_marker(batch, decoder, limits).is_none()
+            TxnEvent::of(batch, decoder, limits).is_ok()
         } else {
             self.add_records(keying, batch, decoder, limits, &position_of)?
         };

@@ -29,7 +29,7 @@ use crate::format::crc32c::{Crc32c, crc32c};
 use crate::log::sidecar::FileIdentity;
 use crate::storage::files::read_full;
 
-const MAGIC: [u8; 8] = *b"topkeys\x06";
+const MAGIC: [u8; 8] = *b"topkeys\x07";
 const BLOCK_LEN: usize = 4096;
 /// The number of entries in a block.
 pub(super) const BLOCK_ENTRIES: usize = (BLOCK_LEN - 4) / ENTRY_LEN;

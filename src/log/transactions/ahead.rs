@@ -10,7 +10,7 @@ use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
-use crate::log::transactions::events::{TxnEvent, error_of_marker};
+use crate::log::transactions::events::TxnEvent;
 use crate::log::transactions::outcomes::{Outcome, TransactionOutcomes};
 use crate::units::{Offset, ProducerId};
 
@@ -137,25 +137,25 @@ impl Search {
         let mut scanner = segment.scan(start)?.expecting(STEP_BYTES);
         let mut decoder = Decoder::default();
         while self.at.position.since(start.position) < STEP_BYTES {
-            match scanner.step().map_err(|error| segment.error(error))? {
-                Step::Batch { batch, .. } => {
-                    if let Some(event) = TxnEvent::of(&batch, &mut decoder, &segment.limits()) {
-                        self.outcomes.apply(&event);
-                    } else if self.outcomes.scanned_to > wanted
-                        && error_of_marker(&batch, &mut decoder, &segment.limits()).is_some()
-                    {
-                        return Ok(Reached::Gap);
-                    }
-                    self.outcomes.scanned_to = batch.header.last_offset.next();
-                }
-                Step::Damage(_) if self.outcomes.scanned_to <= wanted => {
-                    self.outcomes = TransactionOutcomes::default();
-                    self.from = wanted;
-                }
-                Step::Damage(_) => return Ok(Reached::Gap),
+            let valid = match scanner.step().map_err(|error| segment.error(error))? {
+                Step::Batch { batch, .. } => TxnEvent::of(&batch, &mut decoder, &segment.limits())
+                    .ok()
+                    .map(|event| (event, batch.header.last_offset)),
+                Step::Damage(_) => None,
                 // The next segment is opened only for a transaction that reaches it.
                 Step::End(_) if self.at.position != start.position => break,
                 Step::End(tail) => return self.pass_end(partition, segment, start, &tail),
+            };
+            match valid {
+                Some((event, last_offset)) => {
+                    event.inspect(|event| self.outcomes.apply(event));
+                    self.outcomes.scanned_to = last_offset.next();
+                }
+                None if self.outcomes.scanned_to <= wanted => {
+                    self.outcomes = TransactionOutcomes::default();
+                    self.from = wanted;
+                }
+                None => return Ok(Reached::Gap),
             }
             self.at = scanner.at();
         }

@@ -42,36 +42,31 @@ pub struct TxnEvent {
 
 impl TxnEvent {
     /// The event of a batch; `None` if the batch doesn't belong to a transaction.
-    pub fn of(batch: &Batch<'_>, decoder: &mut Decoder, limits: &Limits) -> Option<Self> {
+    ///
+    /// # Errors
+    /// If a control batch can't be read, although its checksum is right. Its marker then counts as lost. To pass over it would give
+    /// its transaction the outcome of the producer's next one.
+    pub fn of(batch: &Batch<'_>, decoder: &mut Decoder, limits: &Limits) -> Result<Option<Self>, BatchError> {
         let header = &batch.header;
         // Control batches are markers even without the transactional flag, as for brokers and consumers.
-        let producer = header.producer_id.filter(|_| header.is_transactional || header.is_control)?;
         let (kind, offset) = if header.is_control {
-            let record = batch.records(decoder, limits).ok()?.next()?.ok()?;
-            let kind = match ControlType::parse(record.key?).ok()? {
-                ControlType::Commit => TxnEventKind::Commit,
-                ControlType::Abort => TxnEventKind::Abort,
-                _ => return None,
+            // The cleaner may have emptied the batch.
+            let Some(record) = batch.records(decoder, limits)?.next().transpose()? else { return Ok(None) };
+            let kind = match ControlType::parse(record.key.unwrap_or_default()) {
+                Ok(ControlType::Commit) => TxnEventKind::Commit,
+                Ok(ControlType::Abort) => TxnEventKind::Abort,
+                Ok(_) => return Ok(None),
+                Err(_) => return Err(BatchError::ControlKey),
             };
             (kind, header.last_offset)
-        } else {
+        } else if header.is_transactional {
             (TxnEventKind::Data, header.first_known())
+        } else {
+            return Ok(None);
         };
         let (epoch, timestamp) = (header.producer_epoch, header.max_timestamp);
-        Some(Self { kind, producer, epoch, offset, timestamp })
+        Ok(header.producer_id.map(|producer| Self { kind, producer, epoch, offset, timestamp }))
     }
-}
-
-/// Returns why a control batch can't be read, although its checksum is right. Its marker counts as lost.
-pub(crate) fn error_of_marker(
-    batch: &Batch<'_>,
-    decoder: &mut Decoder,
-    limits: &Limits,
-) -> Option<BatchError> {
-    if !batch.header.is_control {
-        return None;
-    }
-    batch.records(decoder, limits).and_then(|mut records| records.next().transpose()).err()
 }
 
 /// The events in a part of a log. Events of the same producer are in order.

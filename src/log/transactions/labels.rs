@@ -48,9 +48,10 @@ impl Labels {
                     _ => return Ok(found),
                 };
                 let offsets = batch.header.first_known()..batch.header.last_offset.next();
-                match TxnEvent::of(&batch, &mut decoder, &segment.limits())
-                    .map(|event| (event.kind, event.producer))
-                {
+                let Ok(event) = TxnEvent::of(&batch, &mut decoder, &segment.limits()) else {
+                    return Ok(found);
+                };
+                match event.map(|event| (event.kind, event.producer)) {
                     Some((TxnEventKind::Data, producer)) => {
                         undecided.entry(producer).or_default().push(offsets.clone());
                     }

@@ -19,13 +19,13 @@ use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::segment::Segment;
 use crate::log::sidecar::{Sidecars, open_if_final};
-use crate::log::transactions::events::{TxnEvent, TxnEventKind, TxnEvents, error_of_marker};
+use crate::log::transactions::events::{TxnEvent, TxnEventKind, TxnEvents};
 use crate::log::transactions::outcomes::TransactionOutcomes;
 use crate::units::{Offset, Position};
 
 /// The kind of these entries in the cache.
 const KIND: &str = "transactions";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// The result of a scan to the end of a segment.
 #[derive(Debug)]
@@ -99,18 +99,19 @@ pub(super) fn from(segment: &Arc<Segment>, start: Start) -> Result<(Scanned, boo
         let is_after_damage = scanner.at().context.is_after_damage || is_after_bad_marker;
         match scanner.step().map_err(|error| segment.error(error))? {
             Step::Batch { batch, .. } => {
-                is_after_bad_marker = error_of_marker(&batch, &mut decoder, &segment.limits()).is_some();
-                if is_after_bad_marker {
+                let event = TxnEvent::of(&batch, &mut decoder, &segment.limits());
+                is_after_bad_marker = event.is_err();
+                let Ok(event) = event else {
                     index.get_or_insert_with(|| segment.aborted_transactions());
                     continue;
-                }
+                };
                 if let Some(index) = &index {
                     add_lost(index, segment, (expected, batch.header.first_known()), &mut events);
                 }
                 if is_after_damage && expected < batch.header.first_known() {
                     before_gaps.push((lacks_indexes(segment).then(|| std::mem::take(&mut events)), expected));
                 }
-                if let Some(event) = TxnEvent::of(&batch, &mut decoder, &segment.limits()) {
+                if let Some(event) = event {
                     begin_as_indexed(index.as_deref().unwrap_or_default(), &event, &mut events);
                     events.add(event);
                 }

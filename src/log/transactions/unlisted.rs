@@ -69,7 +69,9 @@ impl Unlisted {
                         return Ok(self.doubt(segment, Cause::Unexplained, "corrupt bytes"));
                     }
                 };
-                let event = TxnEvent::of(&batch, &mut decoder, &segment.limits());
+                let Ok(event) = TxnEvent::of(&batch, &mut decoder, &segment.limits()) else {
+                    return Ok(self.doubt(segment, Cause::Unexplained, "corrupt bytes"));
+                };
                 let aborted = event.filter(|_| batch.header.is_control).and_then(|marker| self.add(&marker));
                 if aborted.is_some() || self.0.is_empty() {
                     return Ok(aborted);

@@ -3,11 +3,10 @@
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::format::batch::{Batch, Codec, Decoder, Header};
+use crate::format::batch::{Batch, Codec, Header};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
-use crate::log::transactions::events::TxnEvent;
 use crate::units::Position;
 use crate::view::caches::layout::{BatchTotals, OpenBlock};
 use crate::view::caches::segment_map::SegmentMap;
@@ -237,10 +236,7 @@ fn measure(
         BatchTotals::new((position, position.plus(bytes)), (header.first_known(), header.last_offset));
     totals.output = reader.batch_output(batch, position, workspace)?.len() as u64;
     let Workspace { decoder, scratch, .. } = workspace;
-    let find_event = |decoder: &mut Decoder| TxnEvent::of(batch, decoder, &reader.segment.limits());
-    // Only a marker is decompressed for its event.
-    let event =
-        if header.is_control { reader.with_memory(batch, decoder, find_event)? } else { find_event(decoder) };
+    let event = reader.event(batch, decoder)?.unwrap_or_default();
     let unpacked = (header.codec == Codec::None).then_some(bytes);
     let mut counts = BatchCounts { bytes, unpacked, records: RecordCounts::default(), event };
     let visited = reader.visit_if_prepared(batch, decoder, |records| {

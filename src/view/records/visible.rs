@@ -17,7 +17,7 @@ use crate::log::LogError;
 use crate::log::problem::Problem;
 use crate::log::segment::Segment;
 use crate::log::transactions::Outcome;
-use crate::log::transactions::events::error_of_marker;
+use crate::log::transactions::events::TxnEvent;
 use crate::storage::files::memory;
 use crate::units::{Offset, Period, Position};
 use crate::view::caches::shared::Workspace;
@@ -168,8 +168,7 @@ impl<'a> BatchReader<'a> {
             return hidden(None);
         }
         if batch.header.is_control {
-            let check = |decoder: &mut Decoder| error_of_marker(batch, decoder, &self.segment.limits());
-            return hidden(self.with_memory(batch, decoder, check)?.map(BatchDamage::Records));
+            return hidden(self.event(batch, decoder)?.err());
         }
         match self.visibility.of_batch(self.view, self.segment, &batch.header)? {
             Outcome::Committed => {}
@@ -223,6 +222,19 @@ impl<'a> BatchReader<'a> {
         let result = work(decoder);
         decoder.shrink();
         memory::check(decoder).map(|()| result).map_err(|error| self.error(error))
+    }
+
+    /// See [`TxnEvent::of`]. A visit of the batch finds the same damage.
+    pub(crate) fn event(
+        &self,
+        batch: &Batch<'_>,
+        decoder: &mut Decoder,
+    ) -> Result<Result<Option<TxnEvent>, BatchDamage>, LogError> {
+        let find = |decoder: &mut Decoder| {
+            TxnEvent::of(batch, decoder, &self.segment.limits()).map_err(BatchDamage::Records)
+        };
+        // Only a marker is decompressed for its event.
+        if batch.header.is_control { self.with_memory(batch, decoder, find) } else { Ok(find(decoder)) }
     }
 
     /// See [`Occupancy::of`].

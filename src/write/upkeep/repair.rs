@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use crate::format::batch::{Batch, Decoder, Limits};
+use crate::format::batch::{Batch, BatchError, Decoder, Limits};
 use crate::format::batch_builder::{self, BatchProducer};
 use crate::format::names::{FileType, SegmentFile};
 use crate::log::LogError;
@@ -86,7 +86,7 @@ struct LossSearch {
 }
 
 enum Entry<'a> {
-    Valid { batch: &'a Batch<'a>, first_offset: Offset },
+    Valid { batch: &'a Batch<'a>, first_offset: Offset, event: Option<TxnEvent> },
     Corrupt(Damage),
 }
 
@@ -279,16 +279,15 @@ impl OwnedDirectory {
 impl LossSearch {
     /// Adds the losses before the segment's last valid batch. Returns the one behind it, whose end isn't known yet.
     fn read(&mut self, segment: &Segment) -> Result<Option<Loss>, LogError> {
-        let (mut current, mut decoder) = (None::<Loss>, Decoder::default());
+        let mut current = None::<Loss>;
         self.next = segment.min_offset();
         each_entry(segment, |entry| {
             match entry {
-                Entry::Valid { batch, first_offset } => {
+                Entry::Valid { batch, first_offset, event } => {
                     if let Some(loss) = current.take() {
                         self.add(loss, Some(first_offset));
                     }
-                    TxnEvent::of(batch, &mut decoder, &segment.limits())
-                        .inspect(|event| self.markers.add(event));
+                    event.inspect(|event| self.markers.add(event));
                     (self.next, self.epoch) = (batch.header.last_offset.next(), batch.header.leader_epoch);
                 }
                 Entry::Corrupt(damage) => {
@@ -336,8 +335,8 @@ fn each_entry(
     let (mut scanner, mut decoder) = (segment.scan(segment.start())?, Decoder::default());
     loop {
         match scanner.step_within_limit().map_err(|error| segment.error(error))? {
-            Step::Batch { position, batch } => match Contents::of(&batch, &mut decoder, &segment.limits()) {
-                Ok(contents) => take(Entry::Valid { batch: &batch, first_offset: contents.first_offset })?,
+            Step::Batch { position, batch } => match valid_entry(&batch, &mut decoder, &segment.limits()) {
+                Ok(entry) => take(entry)?,
                 Err(error) => {
                     TooLarge::check(position, &error).map_err(|error| segment.error(error))?;
                     let (len, expected) = (batch.bytes.len() as u64, batch.header.first_known());
@@ -350,4 +349,13 @@ fn each_entry(
             }
         }
     }
+}
+
+fn valid_entry<'a>(
+    batch: &'a Batch<'a>,
+    decoder: &mut Decoder,
+    limits: &Limits,
+) -> Result<Entry<'a>, BatchError> {
+    let first_offset = Contents::of(batch, decoder, limits)?.first_offset;
+    Ok(Entry::Valid { batch, first_offset, event: TxnEvent::of(batch, decoder, limits)? })
 }
