@@ -60,16 +60,16 @@ impl Unlisted {
         for segment in segments.iter().filter(|segment| segment.next_segment_offset() > from) {
             let mut scanner = segment.scan_near(from)?;
             loop {
-                let batch = match scanner.step().map_err(|error| segment.error(error))? {
+                let valid = match scanner.step().map_err(|error| segment.error(error))? {
                     Step::Batch { batch, .. } if batch.header.last_offset < from => continue,
-                    Step::Batch { batch, .. } => batch,
-                    Step::End(Tail::Clean) => break,
-                    // As for every reader, the segment's index stands in for damaged markers. So this is only a warning.
-                    Step::Damage(_) | Step::End(_) => {
-                        return Ok(self.doubt(segment, Cause::Unexplained, "corrupt bytes"));
+                    Step::Batch { batch, .. } => {
+                        TxnEvent::of(&batch, &mut decoder, &segment.limits()).ok().map(|event| (batch, event))
                     }
+                    Step::End(Tail::Clean) => break,
+                    Step::Damage(_) | Step::End(_) => None,
                 };
-                let Ok(event) = TxnEvent::of(&batch, &mut decoder, &segment.limits()) else {
+                // As for every reader, the segment's index stands in for damaged markers. So this is only a warning.
+                let Some((batch, event)) = valid else {
                     return Ok(self.doubt(segment, Cause::Unexplained, "corrupt bytes"));
                 };
                 let aborted = event.filter(|_| batch.header.is_control).and_then(|marker| self.add(&marker));
