@@ -5,6 +5,7 @@ use std::path::Path;
 use super::script;
 use crate::common::mounted::has;
 use crate::common::process::Run;
+use crate::common::size::{scaled_minimum, some_of};
 use crate::common::store::Store;
 use crate::common::{fixtures, sample};
 
@@ -37,8 +38,8 @@ fn all_fixtures_give_the_same_bytes() {
     let whole = fixtures::cases().into_iter().flat_map(|case| case.data_dirs());
     let stores = ["remote/kafka-tiered-storage", "aiven-derived"]
         .map(|name| fixtures::case("4.3.1", "tiered").dir.join(name));
-    let directories: Vec<_> =
-        whole.chain(fixtures::damage_cases().iter().map(fixtures::DamageCase::data)).chain(stores).collect();
+    let damaged = fixtures::damage_cases().into_iter().map(|case| case.data());
+    let directories: Vec<_> = some_of(whole.chain(damaged)).chain(stores).collect();
     store.upload(fixtures::dir(), "");
     let mut lines = 0;
     for directory in &directories {
@@ -53,7 +54,11 @@ fn all_fixtures_give_the_same_bytes() {
         let commands = "t cat $s '*/[0-9]*/log.jsonl' '*/[0-9]*/tail'; echo $?; t cat $s '*/[0-9]*/by-time/1970..2100.tsv'; t verify $s";
         lines += compare(&store, scratch.path(), &sources, commands).lines().count();
     }
-    assert!(directories.len() > 150 && lines > 50_000, "{} directories, {lines} lines", directories.len());
+    assert!(
+        directories.len() > scaled_minimum(150) && lines > scaled_minimum(50_000),
+        "{} directories, {lines} lines",
+        directories.len()
+    );
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::common::kafka::{Broker, Kafka, check_loads};
 use crate::common::model::Numbers;
 use crate::common::recovering::{hashes, logs};
 use crate::common::salvaged::{files, scratch};
+use crate::common::size::{scaled_minimum, some_of};
 use crate::common::story;
 use crate::common::truncating::{data_of, truncate};
 use topicfs::internals::format::batch::Limits;
@@ -45,7 +46,7 @@ fn fixtures_are_truncated_as_by_kafka() {
     let Some(mut kafka) = Kafka::start() else { return };
     let (mut counts, mut faults) = (Counts::default(), Vec::new());
     let mut numbers = Numbers::new(1);
-    for case in fixtures::cases().into_iter().filter(|case| !NOT_STOPPED.contains(&&*case.name)) {
+    for case in some_of(fixtures::cases().into_iter().filter(|case| !NOT_STOPPED.contains(&&*case.name))) {
         for data in case.data_dirs() {
             let starts = log_starts(&data);
             for (name, partition) in written_down::partitions(&data).unwrap() {
@@ -64,7 +65,7 @@ fn fixtures_are_truncated_as_by_kafka() {
     }
     println!("{counts:?}");
     assert!(faults.is_empty(), "{} faults\n{}", faults.len(), faults.join("\n"));
-    assert!(counts.cut > 500 && counts.across > 50, "{counts:?}");
+    assert!(counts.cut > scaled_minimum(500) && counts.across > scaled_minimum(50), "{counts:?}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::fs::File;
 use std::io::Write as _;
 
-/// The default of `TOPICFS_TEST_PERCENT`. CI sets 100.
+/// The default of `TOPICFS_TEST_PERCENT`. CI sets 20.
 const DEFAULT_PERCENT: u64 = 5;
 
 /// Scales a number of cases, rounds or seconds by `TOPICFS_TEST_PERCENT`, and rounds up.
