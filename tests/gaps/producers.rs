@@ -53,7 +53,8 @@ fn commands_and_mounts_give_the_producers_log_or_fail() {
     if has("tar") {
         // With seed 49, a late record lies between the damage and the first valid record of the period.
         // With 111, a cluster has a corrupt marker behind its last stable offset.
-        for seed in (0..scaled(20)).chain([49, 111]) {
+        // With 197, a backup knows that records are lost before its first one.
+        for seed in (0..scaled(20)).chain([49, 111, 197]) {
             check(seed, Damage::of_disk(seed), shell_questions, Path::new(""));
         }
     }
@@ -121,6 +122,7 @@ fn check(seed: u64, damage: Damage, questions: Questions, bin: &Path) {
         (path("d.tar"), ledger.committed.clone(), damage == Damage::None),
         (path("cut.tar"), ledger.committed.clone(), false),
         (path("backup"), ledger.committed.clone(), damage == Damage::None),
+        (path("backup/history"), ledger.committed.clone(), damage == Damage::None),
         (cluster.spec(), ledger.stable(), !damage.passes_broker()),
     ];
     for (source, committed, is_sound) in sources {

@@ -27,14 +27,23 @@ pub(super) const KEYS: i64 = 19;
 #[ignore = "starts many programs"]
 fn a_selection_in_a_directory_is_unchanged_or_names_the_fault() {
     // With seed 61, only a marker lies between damage and the end of its segment.
-    (0..scaled(40)).chain([61]).for_each(|seed| check(seed, None));
+    (0..scaled(40)).chain([61]).for_each(|seed| check(seed, "broken", None));
+}
+
+#[test]
+#[ignore = "starts many programs"]
+fn a_selection_in_a_backup_is_unchanged_or_names_the_fault() {
+    // With seeds 15 and 30, the source has lost its first segment. With 14 and 45, it has lost its end.
+    for seed in (0..scaled(14)).chain([14, 15, 30, 45]) {
+        check(seed, ["backup", "backup/history"][seed as usize % 2], None);
+    }
 }
 
 #[test]
 #[ignore = "needs an S3 server"]
 fn a_selection_in_a_bucket_is_unchanged_or_names_the_fault() {
     let Some(store) = Store::start() else { return };
-    (0..scaled(8)).for_each(|seed| check(1000 + seed, Some(&store)));
+    (0..scaled(8)).for_each(|seed| check(1000 + seed, &format!("s3://logs/{}", 1000 + seed), Some(&store)));
 }
 
 /// Makes the data directories `whole` and `broken`. Returns the offset of `t/1` at which they differ, and the kind of fault.
@@ -50,14 +59,17 @@ pub(super) fn whole_and_broken(directory: &Path, seed: u64, numbers: &mut Number
     (place, break_at(&directory.join("broken/t-1"), place, seed))
 }
 
-fn check(seed: u64, store: Option<&Store>) {
+/// `spec` names the directory `broken`, its backup, or its copy in the store.
+fn check(seed: u64, spec: &str, store: Option<&Store>) {
     let mut numbers = Numbers::new(seed);
     let directory = scratch();
     let path = |name: &str| directory.path().join(name);
     let (place, fault) = whole_and_broken(directory.path(), seed, &mut numbers);
     store.inspect(|store| store.upload(&path("broken"), &seed.to_string()));
-    let spec = store.map_or_else(|| path("broken").display().to_string(), |_| format!("s3://logs/{seed}"));
-    let broken = Source { spec, directory: directory.path(), store };
+    if spec.starts_with("backup") {
+        run(directory.path(), 0, "topicfs backup broken backup || [ $? = 1 ]");
+    }
+    let broken = Source { spec: spec.to_owned(), directory: directory.path(), store };
     let whole = Source { spec: "whole".to_owned(), directory: directory.path(), store: None };
     // The scan for transactions would meet some faults on behalf of the look-up.
     let isolation = ["read_uncommitted", "read_committed"][numbers.below(2)];
@@ -77,7 +89,11 @@ fn check(seed: u64, store: Option<&Store>) {
             }
         }
     }
-    assert!(silent.is_empty(), "seed {seed}, {isolation}, {fault} at offset {place}:\n{}", silent.join("\n"));
+    assert!(
+        silent.is_empty(),
+        "seed {seed}, {spec}, {isolation}, {fault} at offset {place}:\n{}",
+        silent.join("\n")
+    );
 }
 
 /// The ranges begin near `place`, where a look-up is most likely to step over the fault.
@@ -124,6 +140,7 @@ fn names_fault(answer: &Answer) -> bool {
         " says that ",
         "bytes at position",
         "markers may be lost",
+        "the backup lacks records",
     ];
     answer.messages.iter().any(|message| words.iter().any(|word| message.contains(word)))
 }

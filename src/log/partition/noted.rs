@@ -1,5 +1,7 @@
 //! Applies the [notes](crate::log::notes) of a data directory to one of its partitions.
 
+use std::ops::Range;
+
 use crate::format::names;
 use crate::format::uuid::Uuid;
 use crate::log::LogError;
@@ -9,6 +11,7 @@ use crate::log::notes::{Loss, Notes, TopicNote};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::storage::files;
+use crate::units::Offset;
 
 impl Partition {
     /// Returns a part of the topic's note. [`Self::noted_gaps`] reports notes that can't be read.
@@ -47,6 +50,13 @@ impl Partition {
                 format!("it is not known whether the copies here are complete: {error}"),
             )]
         })
+    }
+
+    /// Returns the losses among these offsets that a backup has noted. Outside of the log, none of its files shows them.
+    pub(crate) fn noted_losses(&self, offsets: &Range<Offset>) -> Vec<Gap> {
+        let mut gaps = self.noted_gaps();
+        gaps.retain(|gap| gap.offsets().is_some() && gap.touches(offsets));
+        gaps
     }
 
     /// Warns of the losses that a repair has left. Within a segment, the log itself doesn't tell them from compaction.

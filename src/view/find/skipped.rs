@@ -20,16 +20,18 @@ impl Snapshot {
         if self.partition.is_live() {
             return Ok(Vec::new());
         }
+        let mut gaps = self.partition.noted_losses(&(ALL_OFFSETS.start..self.start()?));
         let Some(previous) = self.previous_record(offset)? else {
-            let lost_start = self.partition.start_in_doubt()?;
-            return Ok(lost_start.into_iter().chain(self.gaps_in(self.start()?..offset)?).collect());
+            gaps.extend(self.partition.start_in_doubt()?);
+            gaps.extend(self.gaps_in(self.start()?..offset)?);
+            return Ok(gaps);
         };
         let earlier = self.first_fault_before(time, previous)?.map(|place| {
             let text =
                 "records are missing or corrupt before the start time, and their timestamps may be later";
             Gap::at(&place, Cause::Lost, text)
         });
-        let mut gaps = Vec::from_iter(earlier.into_iter().chain(self.unsearched_uploads(time)?));
+        gaps.extend(earlier.into_iter().chain(self.unsearched_uploads(time)?));
         gaps.extend(self.gaps_in(previous.next()..offset)?);
         Ok(gaps)
     }

@@ -179,6 +179,10 @@ impl Snapshot {
             // A witness only tells how far the log has reached at least.
             let at_end = self.damaged_end()?.into_iter().chain(partition.lost_end()?);
             gaps.extend(at_end.filter(|gap| gap.problem.offset < Some(end)));
+            // The last segment of a backup's log is empty, and begins at its end.
+            if let Some(last) = self.segments()?.last() {
+                gaps.extend(partition.noted_losses(&(last.base..end)));
+            }
             if let Some(cut) = partition.cut_of_archive()
                 && end > self.end()?
             {

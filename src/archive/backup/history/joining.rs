@@ -43,7 +43,7 @@ struct Joining<'a> {
 pub(super) fn join(stretches: &Stretches<'_>) -> Result<Joined, LogError> {
     let mut warnings = BTreeSet::new();
     let parts = valid_parts(stretches, &mut warnings)?;
-    let (Some((_, first)), Some((last, _))) = (parts.first(), parts.last()) else {
+    let (Some((oldest, first)), Some((last, _))) = (parts.first(), parts.last()) else {
         return Ok(Joined::default());
     };
     let start =
@@ -61,6 +61,8 @@ pub(super) fn join(stretches: &Stretches<'_>) -> Result<Joined, LogError> {
         warnings.extend(losses.extract_if(.., |hole| hole.cause == PURGED).map(|hole| hole.cause));
     }
     losses.retain(|loss| loss.offsets.end > start);
+    // The source had lost these offsets before its first segment, so no stretch covers them.
+    losses.splice(..0, oldest.log.losses.iter().filter(|loss| loss.offsets.end <= start).cloned());
     let log = Log { start, end: end.unwrap_or(start), losses, missed: None, ..last.log.clone() };
     Ok(Joined { log, shown, warnings })
 }
