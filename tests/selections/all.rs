@@ -7,6 +7,7 @@ use crate::common::fixtures;
 use crate::common::logs::{LogPlan, config, large_log, small_log};
 use crate::common::model::{self, Isolation, Model, Numbers};
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::scaled;
 use proptest::prelude::*;
 use tempfile::TempDir;
 use topicfs::internals::fs::error::FsError;
@@ -199,6 +200,52 @@ fn new_records_are_added_at_the_end_of_open_files() {
     assert_eq!(fs.attributes(0, &node, Effort::All).unwrap().size, 23);
     // A new reader gets all records in one merge, so their order differs from that of the open file.
     assert_eq!(shown::read(&fs, "t/all/tail"), b"10\n20\n30\n15\n40\n50\n5\n60\n");
+}
+
+/// `tail` and `tar` read only up to the size, whatever has come since.
+#[test]
+fn each_size_of_a_growing_file_ends_behind_the_records_that_it_has_counted() {
+    for seed in 0..scaled(100) {
+        let mut numbers = Numbers::new(seed);
+        let data = tempfile::tempdir().unwrap();
+        let mut lines = Vec::new();
+        let (mut bases, mut ends) = ([0; 3], [0; 3]);
+        let mut grow = |partition: usize, numbers: &mut Numbers, lines: &mut Vec<String>| {
+            let time = numbers.below(100_000) as i64 >> numbers.below(14);
+            if numbers.below(4) == 0 {
+                bases[partition] = ends[partition];
+            }
+            append_to(&data, partition as i32, bases[partition], ends[partition], &[time]);
+            ends[partition] += 1;
+            lines.push(format!("{time}\n"));
+        };
+        (0..3).for_each(|partition| grow(partition, &mut numbers, &mut lines));
+        let fs = shown::open_default(data.path());
+        let node = fs.resolve("t/all/log").unwrap();
+        let content = fs.content(0, &node).unwrap();
+        let read = |len: u64| {
+            let mut out = Vec::new();
+            fs.read_content(&content, 0, len as usize, &mut out).unwrap();
+            String::from_utf8(out).unwrap()
+        };
+        let mut sizes = Vec::new();
+        for _ in 0..40 {
+            match numbers.below(8) {
+                0 => drop(read(1 << 20)),
+                kind @ 1..=2 => {
+                    let effort = [Effort::All, Effort::Bytes(1 << 20)][kind - 1];
+                    sizes.push((fs.attributes(0, &node, effort).unwrap().size, lines.clone()));
+                }
+                _ => grow(numbers.below(3), &mut numbers, &mut lines),
+            }
+        }
+        for (size, mut counted) in sizes {
+            let mut found = Vec::from_iter(read(size).split_inclusive('\n').map(str::to_owned));
+            found.sort();
+            counted.sort();
+            assert_eq!(found, counted, "seed {seed}, size {size}");
+        }
+    }
 }
 
 /// Regression test. A reader remembered its position among the blocks of a segment. When the segment was

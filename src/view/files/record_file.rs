@@ -14,6 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::log::LogError;
 use crate::log::partition::{Continuity, Partition};
+use crate::log::retry::retry_if_overtaken;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::caches::reply_bytes::ReplyBytes;
@@ -110,11 +111,35 @@ impl RecordFile {
     /// # Errors
     /// If a segment can't be read.
     pub fn size(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
+        self.size_in(&self.snapshot()?.in_background(effort == Effort::Background), effort)
+    }
+
+    /// Like [`Self::size`], for a file that grows. Also returns the offset before which the counted records end.
+    pub(in crate::view) fn size_with_end(&self, effort: Effort) -> Result<Option<(u64, Offset)>, ViewError> {
+        retry_if_overtaken(|| {
+            let snapshot = self.snapshot()?.in_background(effort == Effort::Background);
+            // The end is cheap to find only in a measured log.
+            if self.size_in(&snapshot, effort)?.is_none() {
+                return Ok(None);
+            }
+            let end = snapshot.listed_anew().end()?.max(self.start);
+            let size = self.size_in(&snapshot.up_to(end), effort)?;
+            // A sealed part counts whole, and another thread may have measured one that reaches further.
+            let reaches_further = |part: &&Arc<Part>| {
+                part.from > end || part.sealed_len().is_some() && part.map.reached() >= Some(end)
+            };
+            match self.parts.lock().last().filter(reaches_further) {
+                Some(part) => Err(LogError::Overtaken { path: part.map.segment.path.clone() }.into()),
+                None => Ok(size.map(|size| (size, end))),
+            }
+        })
+    }
+
+    fn size_in(&self, snapshot: &Snapshot, effort: Effort) -> Result<Option<u64>, ViewError> {
         let mut left = match effort {
             Effort::Bytes(bytes) => bytes,
             Effort::All | Effort::Background => u64::MAX,
         };
-        let snapshot = &self.snapshot()?.in_background(effort == Effort::Background);
         let _horizon = self.view.partition.read_ahead_until(self.current_end(snapshot));
         let (mut index, mut total) = self.part_before(u64::MAX);
         loop {

@@ -8,6 +8,8 @@
 //! the bytes of the file never change, even if a record with an older timestamp is appended later. A partition that is
 //! added to the topic joins the next round, and counts as the highest one.
 //!
+//! A size ends a round too. Otherwise later records would be merged into the counted ones, and the size would point into a record.
+//!
 //! | module | content |
 //! |---|---|
 //! | `reader` | merges the records of one round, in limited memory |
@@ -78,6 +80,14 @@ struct Rounds {
     /// For each share, the offset up to which the rounds cover it.
     ends: Vec<Offset>,
     last_added: Option<Instant>,
+}
+
+/// The size of a file at one time.
+#[derive(Debug)]
+struct Measured {
+    size: u64,
+    /// The index of each share that grows, and the offset up to which it is counted.
+    ends: Vec<(usize, Offset)>,
 }
 
 impl Merged {
@@ -157,6 +167,24 @@ impl Merged {
     /// # Errors
     /// If a partition can't be read.
     pub fn size(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
+        let Some(mut measured) = self.measure(effort)? else { return Ok(None) };
+        let mut rounds = self.rounds.lock();
+        // A reader has begun a round meanwhile. No other one can begin during the second measurement, which has little left to read.
+        if self.known.is_some() && rounds.reach_beyond(&measured.ends) {
+            let Some(later) = self.measure(effort)? else { return Ok(None) };
+            measured = later;
+        }
+        rounds.join(&self.shares());
+        measured.ends.retain(|(index, end)| *end > rounds.ends[*index]);
+        // Only a program that needs the exact size gets a round ahead of time.
+        if !measured.ends.is_empty() && effort != Effort::All && rounds.is_too_soon() {
+            return Ok(None);
+        }
+        rounds.push(measured.ends);
+        Ok(Some(measured.size))
+    }
+
+    fn measure(&self, effort: Effort) -> Result<Option<Measured>, ViewError> {
         let shares = self.shares();
         look_at_all(shares.iter().map(|share| &**share.partition()), Detail::Offsets);
         // It is unknown how much of the effort each partition needs, so all get an equal part.
@@ -168,16 +196,19 @@ impl Merged {
         };
         // The size of each share includes the header, but the file has only one.
         let header = self.format.header().len() as u64;
-        let mut size = header;
-        for share in shares.iter() {
+        let mut measured = Measured { size: header, ends: Vec::new() };
+        for (index, share) in shares.iter().enumerate() {
             let part = match &share.growing {
-                Some(record_file) => record_file.size(effort)?,
+                Some(record_file) => record_file.size_with_end(effort)?.map(|(size, end)| {
+                    measured.ends.push((index, end));
+                    size
+                }),
                 None => share.records.size(effort)?,
             };
             let Some(part) = part else { return Ok(None) };
-            size = size.saturating_add(part.saturating_sub(header));
+            measured.size = measured.size.saturating_add(part.saturating_sub(header));
         }
-        Ok(Some(size))
+        Ok(Some(measured))
     }
 
     /// Whether a partition's records in the measured file end at damage, where a read fails.
@@ -343,9 +374,7 @@ impl Merged {
     /// the last round is too recent.
     fn round(&self, index: usize) -> Result<Option<Round>, LogError> {
         let mut rounds = self.rounds.lock();
-        let is_too_soon = rounds.all.len() > UNLIMITED_ROUNDS
-            && rounds.last_added.is_some_and(|last| last.elapsed() < MIN_ROUND_INTERVAL);
-        if index >= rounds.all.len() && !is_too_soon {
+        if index >= rounds.all.len() && !rounds.is_too_soon() {
             rounds.add(&self.shares())?;
         }
         Ok(rounds.all.get(index).cloned())
@@ -353,10 +382,25 @@ impl Merged {
 }
 
 impl Rounds {
-    /// Adds a round that covers all records up to now, if there are new ones.
-    fn add(&mut self, shares: &[Arc<Share>]) -> Result<(), LogError> {
+    fn is_too_soon(&self) -> bool {
+        self.all.len() > UNLIMITED_ROUNDS
+            && self.last_added.is_some_and(|last| last.elapsed() < MIN_ROUND_INTERVAL)
+    }
+
+    /// Whether the rounds cover records behind these ends, or a share that has none.
+    fn reach_beyond(&self, ends: &[(usize, Offset)]) -> bool {
+        ends.len() < self.ends.len() || ends.iter().zip(&self.ends).any(|((_, end), covered)| end < covered)
+    }
+
+    /// Notes the shares that have joined since the last round.
+    fn join(&mut self, shares: &[Arc<Share>]) {
         let joined = shares.iter().skip(self.ends.len());
         self.ends.extend(joined.map(|share| share.range().start));
+    }
+
+    /// Adds a round that covers all records up to now, if there are new ones.
+    fn add(&mut self, shares: &[Arc<Share>]) -> Result<(), LogError> {
+        self.join(shares);
         let all = shares.iter().zip(&self.ends).enumerate();
         let unfinished = all.filter(|(_, (share, covered))| **covered < share.range().end);
         look_at_all(unfinished.clone().map(|(_, (share, _))| &**share.partition()), Detail::Offsets);
@@ -368,8 +412,14 @@ impl Rounds {
                 _ => share.records.check_from(*covered)?,
             }
         }
+        self.push(grown);
+        Ok(())
+    }
+
+    /// Adds a round in which the shares with these indexes grow to these offsets, if there are any.
+    fn push(&mut self, grown: Vec<(usize, Offset)>) {
         if grown.is_empty() {
-            return Ok(());
+            return;
         }
         for (index, end) in &grown {
             if let Some(covered) = self.ends.get_mut(*index) {
@@ -378,7 +428,6 @@ impl Rounds {
         }
         self.all.push(grown.into());
         self.last_added = Some(Instant::now());
-        Ok(())
     }
 }
 

@@ -139,6 +139,11 @@ impl Snapshot {
         Self { segments: OnceCell::new(), ..self.clone() }
     }
 
+    /// Returns the same snapshot of a log that doesn't grow beyond `end`.
+    pub(in crate::view) fn up_to(&self, end: Offset) -> Self {
+        Self { limit: OnceCell::from(end), ..self.clone() }
+    }
+
     /// Says whether no user waits for the result. Then `max_read_rate` limits reading.
     #[must_use]
     pub fn in_background(self, is_background: bool) -> Self {
