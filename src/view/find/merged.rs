@@ -54,7 +54,7 @@ use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::Effort;
 
-/// After the first [`UNLIMITED_ROUNDS`] rounds of a file, at most one round begins in this time.
+/// After the first [`UNLIMITED_ROUNDS`] rounds of a file, at most one round begins in this time, unless a program has just opened it.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const UNLIMITED_ROUNDS: usize = 1000;
 /// The most bytes of consecutive records that are copied at once. No checkpoint can lie between them.
@@ -80,6 +80,7 @@ struct Rounds {
     /// For each share, the offset up to which the rounds cover it.
     ends: Vec<Offset>,
     last_added: Option<Instant>,
+    last_opened: Option<Instant>,
 }
 
 /// The size of a file at one time.
@@ -152,9 +153,9 @@ impl Merged {
         self.shares().iter().enumerate().map(place).collect()
     }
 
-    /// Lets the next round begin at once, so that a program which opens the file gets all records up to now.
+    /// Lets the next rounds begin at once, so that a program which opens the file gets all records up to now, and their size.
     pub(crate) fn note_opening(&self) -> Result<(), LogError> {
-        self.rounds.lock().last_added = None;
+        self.rounds.lock().last_opened = Some(Instant::now());
         self.shares().iter().try_for_each(|share| share.records.pass_older_segments())
     }
 
@@ -383,8 +384,8 @@ impl Merged {
 
 impl Rounds {
     fn is_too_soon(&self) -> bool {
-        self.all.len() > UNLIMITED_ROUNDS
-            && self.last_added.is_some_and(|last| last.elapsed() < MIN_ROUND_INTERVAL)
+        let is_recent = |time: Option<Instant>| time.is_some_and(|time| time.elapsed() < MIN_ROUND_INTERVAL);
+        self.all.len() > UNLIMITED_ROUNDS && is_recent(self.last_added) && !is_recent(self.last_opened)
     }
 
     /// Whether the rounds cover records behind these ends, or a share that has none.
