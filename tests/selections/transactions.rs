@@ -165,6 +165,18 @@ fn damaged(entries: &[Entry], damaged: &[usize], index: Option<&[(i64, i64, i64)
     (directory, fs)
 }
 
+fn names_lost_marker(fs: &Fs) -> bool {
+    shown::text(fs, "t/0/problems").contains("lost-marker")
+}
+
+#[test]
+fn a_corrupt_batch_of_records_hides_no_other_batch_of_its_transaction() {
+    let entries = [data(0, 1, 7), data(2, 3, 7), data(4, 4, 7), marker(5, 7, true)];
+    let (_kept, fs) = damaged(&entries, &[1], None);
+    assert_eq!(read_offsets(&fs, "t/0@committed/log.jsonl"), [0, 1, 4]);
+    assert!(!names_lost_marker(&fs));
+}
+
 #[test]
 fn a_damaged_abort_marker_is_replaced_by_its_index_entry() {
     let entries = [
@@ -178,10 +190,12 @@ fn a_damaged_abort_marker_is_replaced_by_its_index_entry() {
     let committed = "t/0@committed/log.jsonl";
     let (_kept, fs) = damaged(&entries, &[2], Some(&[(7, 0, 3)]));
     assert_eq!(read_offsets(&fs, committed), [2, 4, 5, 7]);
-    // Entries with other values belong to other transactions.
+    assert!(!names_lost_marker(&fs));
+    // Entries with other values belong to other transactions. Then nothing tells the outcome, and the next COMMIT must not decide it.
     for index in [vec![(7, 1, 3)], vec![(8, 0, 3)], vec![(7, 0, 2)], vec![(7, 0, 6)], vec![]] {
         let (_kept, fs) = damaged(&entries, &[2], Some(&index));
-        assert_eq!(read_offsets(&fs, committed), [0, 1, 2, 4, 5, 7], "{index:?}");
+        assert_eq!(read_offsets(&fs, committed), [2, 4, 5, 7], "{index:?}");
+        assert!(names_lost_marker(&fs), "{index:?}");
     }
 }
 

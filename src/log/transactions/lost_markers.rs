@@ -18,12 +18,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::format::control::ControlType;
+use crate::format::names::FileType;
 use crate::log::derived::saved::{snapshot_entries, snapshots};
 use crate::log::segment::Segment;
 use crate::log::transactions::carried;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::log::transactions::outcomes::{OpenTxn, TransactionOutcomes};
-use crate::log::transactions::scanned::lacks_indexes;
 use crate::units::{Offset, ProducerId};
 
 /// A transaction whose marker is lost, or may be.
@@ -179,6 +179,11 @@ impl MarkerSearch {
         self.found.push(LostMarker { txn, end, known, is_in_log: false });
         None
     }
+}
+
+/// Whether the indexes of a segment were not kept. Otherwise a repair takes a missing transaction index to mean that nothing was aborted.
+pub(crate) fn lacks_indexes(segment: &Segment) -> bool {
+    [FileType::TxnIndex, FileType::OffsetIndex].into_iter().all(|index| segment.open_beside(index).is_none())
 }
 
 impl fmt::Display for LostMarker {

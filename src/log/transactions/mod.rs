@@ -44,9 +44,8 @@ use parking_lot::Mutex;
 pub(crate) use carried::{has_markers, open_at_end};
 pub(crate) use indexed::{indexed, open_before_each};
 pub(crate) use labels::Labels;
-pub(crate) use lost_markers::{LostMarker, MarkerSearch};
+pub(crate) use lost_markers::{LostMarker, MarkerSearch, lacks_indexes};
 pub(crate) use outcomes::{Aborted, OpenTxn, Outcome, TransactionOutcomes};
-pub(crate) use scanned::lacks_indexes;
 pub(crate) use unlisted::{Finding, Unlisted};
 
 use crate::log::LogError;

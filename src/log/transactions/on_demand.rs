@@ -136,9 +136,7 @@ impl Transactions {
         if outcome != Outcome::Open {
             return Ok(outcome);
         }
-        let may_be_lost =
-            self.state.lock().outcomes.is_in_doubt(producer, offset) || partition.may_lack_end()?;
-        let outcome = if may_be_lost { Outcome::Unknown } else { Outcome::Aborted };
+        let outcome = if partition.may_lack_end()? { Outcome::Unknown } else { Outcome::Aborted };
         let known = state.left_out.get(&producer).map_or(offset..batch.end, |txn| txn.met.clone());
         let met = known.start.min(offset)..known.end.max(batch.end);
         state.left_out.insert(producer, LeftOut { met, outcome });

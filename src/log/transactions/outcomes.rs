@@ -217,9 +217,7 @@ impl TransactionOutcomes {
         if self.gaps.is_empty() {
             return doubts;
         }
-        // An open transaction hides all later records.
-        let open = self.open.values().map(|txn| (txn.first, Offset(i64::MAX)));
-        for (first, end) in self.aborted.values().flatten().copied().chain(open) {
+        for (first, end) in self.aborted.values().flatten().copied() {
             if let Some(gap) = self.gaps.range(first.next()..).next().filter(|gap| **gap <= end) {
                 let hidden = doubts.entry(*gap).or_insert(first..end);
                 *hidden = hidden.start.min(first)..hidden.end.max(end);
@@ -229,10 +227,9 @@ impl TransactionOutcomes {
     }
 
     /// Whether a gap may have had the marker that commits the batch of `producer` at `offset`.
-    pub(super) fn is_in_doubt(&self, producer: ProducerId, offset: Offset) -> bool {
+    fn is_in_doubt(&self, producer: ProducerId, offset: Offset) -> bool {
         let Some(gap) = self.gaps.range(offset.next()..).next() else { return false };
-        self.abort_marker(producer, offset)
-            .map_or_else(|| self.of(producer, offset) == Outcome::Open, |marker| *gap <= marker)
+        self.abort_marker(producer, offset).is_some_and(|marker| *gap <= marker)
     }
 
     /// Like [`Self::of`], for a reader that has to fail at a batch which only the loss of a marker may hide.
@@ -243,13 +240,9 @@ impl TransactionOutcomes {
         }
     }
 
-    pub(super) fn note_gap(&mut self, gap: Offset) {
-        self.gaps.insert(gap);
-    }
-
     /// Aborts the transactions that are open at a gap. Otherwise the producer's next marker would decide about them.
     pub(super) fn abort_at_gap(&mut self, gap: Offset) {
-        self.note_gap(gap);
+        self.gaps.insert(gap);
         for (producer, OpenTxn { first, .. }) in self.open.drain() {
             self.aborted.entry(producer).or_default().push((first, gap));
         }

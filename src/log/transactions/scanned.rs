@@ -1,37 +1,40 @@
 //! Scans a segment for transactions. The results for sealed segments are saved in the cache.
 //!
 //! The transaction index can't replace the scan: if an entry is missing, only the log shows it, and records of an aborted transaction
-//! would become visible. The index is only used where the log is damaged. There, its entries stand in for lost ABORT markers. After
-//! damage that may have hidden a COMMIT marker, they say where an aborted transaction began.
+//! would become visible. The index is only used where the log is damaged, and only for the entries that it has. A missing entry proves
+//! no commit, since the index may be lost, outdated, or rebuilt from the damaged log.
 //!
 //! Format in the cache, big-endian: version (4 bytes), zeros (4), file length (8), first possible offset (8), base offset of the next
 //! segment (8), position (8) and offset (8) at which the scan ended, then events.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use zerocopy::byteorder::big_endian::{I64, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use crate::format::batch::Decoder;
+use crate::format::batch::{Decoder, HEADER_V2_LEN, Header, Prefix};
 use crate::format::index::AbortedTxn;
-use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::batches::scan::{Start, Step, Tail};
+use crate::log::batches::scan::{Damage, Start, Step, Tail};
 use crate::log::segment::Segment;
 use crate::log::sidecar::{Sidecars, open_if_final};
 use crate::log::transactions::events::{TxnEvent, TxnEventKind, TxnEvents};
 use crate::log::transactions::outcomes::TransactionOutcomes;
+use crate::storage::files::read_full;
 use crate::units::{Offset, Position};
 
 /// The kind of these entries in the cache.
 const KIND: &str = "transactions";
 const VERSION: u32 = 2;
+/// The length of every transaction marker that Kafka writes.
+const MARKER_BYTES: u64 = 78;
 
 /// The result of a scan to the end of a segment.
 #[derive(Debug)]
 pub(super) struct Scanned {
-    /// The first offset of each damaged place. If no index stands in for it, also the events before it.
-    pub(super) before_gaps: Vec<(Option<TxnEvents>, Offset)>,
+    /// For each place that may have had an unknown marker: the events before it, and its first offset.
+    pub(super) before_gaps: Vec<(TxnEvents, Offset)>,
     /// All later events.
     pub(super) events: TxnEvents,
     /// Where the scan ended, and the next one continues.
@@ -41,13 +44,8 @@ pub(super) struct Scanned {
 impl Scanned {
     pub(super) fn apply_to(&self, outcomes: &mut TransactionOutcomes) {
         for (events, gap) in &self.before_gaps {
-            match events {
-                Some(events) => {
-                    events.iter().for_each(|event| outcomes.apply(&event));
-                    outcomes.abort_at_gap(*gap);
-                }
-                None => outcomes.note_gap(*gap),
-            }
+            events.iter().for_each(|event| outcomes.apply(&event));
+            outcomes.abort_at_gap(*gap);
         }
         self.events.iter().for_each(|event| outcomes.apply(&event));
     }
@@ -94,76 +92,96 @@ pub(super) fn from(segment: &Arc<Segment>, start: Start) -> Result<(Scanned, boo
     let mut index: Option<Vec<AbortedTxn>> = None;
     let mut expected = start.expected;
     let mut before_gaps = Vec::new();
-    let mut is_after_bad_marker = false;
-    let is_clean = loop {
-        let is_after_damage = scanner.at().context.is_after_damage || is_after_bad_marker;
+    let mut bad_marker_end = None;
+    let tail = loop {
+        let is_after_damage = scanner.at().context.is_after_damage || bad_marker_end.is_some();
         match scanner.step().map_err(|error| segment.error(error))? {
             Step::Batch { batch, .. } => {
                 let event = TxnEvent::of(&batch, &mut decoder, &segment.limits());
-                is_after_bad_marker = event.is_err();
+                bad_marker_end = event.is_err().then(|| batch.header.last_offset.next());
                 let Ok(event) = event else {
                     index.get_or_insert_with(|| segment.aborted_transactions());
                     continue;
                 };
-                if let Some(index) = &index {
-                    add_lost(index, segment, (expected, batch.header.first_known()), &mut events);
-                }
-                if is_after_damage && expected < batch.header.first_known() {
-                    before_gaps.push((lacks_indexes(segment).then(|| std::mem::take(&mut events)), expected));
+                let (entries, first) = (index.as_deref().unwrap_or_default(), batch.header.first_known());
+                if is_after_damage {
+                    before_gaps.extend(pass_lost(entries, segment, expected..first, &mut events));
                 }
                 if let Some(event) = event {
-                    begin_as_indexed(index.as_deref().unwrap_or_default(), &event, &mut events);
+                    if let Some(before) =
+                        before_gaps.last_mut().filter(|_| !events.has_marker(event.producer))
+                    {
+                        commit_as_indexed(entries, &event, before);
+                    }
                     events.add(event);
                 }
                 expected = batch.header.last_offset.next();
             }
-            Step::Damage(_) => {
+            Step::Damage(damage) => {
                 index.get_or_insert_with(|| segment.aborted_transactions());
+                expected = end_of_data_in(segment, &damage, expected)?.unwrap_or(expected);
             }
-            Step::End(tail) => break index.is_none() && tail == Tail::Clean,
+            Step::End(tail) => break tail,
         }
     };
+    let is_clean = index.is_none() && tail == Tail::Clean;
     // Don't do this for an active segment: its next markers may not be written yet. If it is sealed during the scan, it is scanned
     // again later. A marker that can't be read is complete, so it is lost there too.
-    let has_ended = start.is_sealed() || is_after_bad_marker;
-    let lost = if is_clean || !has_ended { Vec::new() } else { segment.aborted_transactions() };
-    add_lost(&lost, segment, (expected, start.next_segment_offset), &mut events);
-    if !is_clean && has_ended && expected < start.next_segment_offset {
-        before_gaps.push((lacks_indexes(segment).then(|| std::mem::take(&mut events)), expected));
+    let end = if start.is_sealed() { Some(start.next_segment_offset) } else { bad_marker_end };
+    if let Some(end) = end.filter(|_| !is_clean) {
+        if let Tail::Bad(damage) = &tail {
+            expected = end_of_data_in(segment, damage, expected)?.unwrap_or(expected);
+        }
+        before_gaps.extend(pass_lost(&segment.aborted_transactions(), segment, expected..end, &mut events));
     }
     Ok((Scanned { before_gaps, events, at: scanner.at() }, is_clean))
 }
 
-/// Whether the indexes of a segment were not kept or fetched. Otherwise a missing transaction index means that nothing was aborted.
-pub(crate) fn lacks_indexes(segment: &Segment) -> bool {
-    let indexes = [FileType::TxnIndex, FileType::OffsetIndex];
-    !segment.has_files_beside() || indexes.into_iter().all(|index| segment.open_beside(index).is_none())
+/// Returns the offset behind corrupt bytes that are a single batch of records from `first` on, and thus hide no marker. No checksum
+/// vouches for its header, but the length and the first offset have to fit.
+pub(super) fn end_of_data_in(
+    segment: &Segment,
+    damage: &Damage,
+    first: Offset,
+) -> Result<Option<Offset>, LogError> {
+    let mut bytes = [0; HEADER_V2_LEN];
+    read_full(&segment.open()?.0, &mut bytes, damage.position.0).map_err(|error| segment.error(error))?;
+    let len = Prefix::read(&bytes).and_then(|prefix| prefix.entry_len()).map(|len| len as u64);
+    let header = Header::peek(&bytes).ok().filter(|_| len == Some(damage.len) && damage.len != MARKER_BYTES);
+    let of_records = header.filter(|header| !header.is_control && header.base_offset == Some(first));
+    Ok(of_records.map(|header| header.last_offset.next()))
 }
 
-/// Adds ABORT markers that were lost in damage, with offsets from `gap.0` to below `gap.1`. Index entries that contradict the log are
-/// ignored.
-fn add_lost(index: &[AbortedTxn], segment: &Segment, gap: (Offset, Offset), events: &mut TxnEvents) {
-    for entry in index.iter().filter(|entry| entry.last_offset >= gap.0 && entry.last_offset < gap.1) {
+/// Adds the ABORT markers that the index has at lost offsets. Entries that contradict the log are ignored. Unless these markers account
+/// for all of the offsets, it takes the events so far, and returns them with the gap.
+fn pass_lost(
+    index: &[AbortedTxn],
+    segment: &Segment,
+    lost: Range<Offset>,
+    events: &mut TxnEvents,
+) -> Option<(TxnEvents, Offset)> {
+    let mut known = 0;
+    for entry in index.iter().filter(|entry| lost.contains(&entry.last_offset)) {
         // A transaction of an earlier segment may have more batches in this one.
         let is_carried = entry.first_offset < segment.min_offset() && !events.has_marker(entry.producer_id);
         if is_carried || events.open_since(entry.producer_id) == Some(entry.first_offset) {
             events.add(event_of(entry, TxnEventKind::Abort, entry.last_offset));
+            known += 1;
         }
     }
+    (lost.start.plus(known) < lost.end).then(|| (std::mem::take(events), lost.start))
 }
 
-/// Handles a COMMIT marker that was lost in damage. If the index says that the aborted transaction began later than the open one, ends
-/// the open one first.
-fn begin_as_indexed(index: &[AbortedTxn], event: &TxnEvent, events: &mut TxnEvents) {
-    if event.kind != TxnEventKind::Abort {
+/// Takes a producer's first marker behind a gap. If the index says that it aborts a later transaction, the index was written while the
+/// earlier one still had its marker. So that was a COMMIT, unless the index lists it.
+fn commit_as_indexed(index: &[AbortedTxn], marker: &TxnEvent, (before, gap): &mut (TxnEvents, Offset)) {
+    if marker.kind != TxnEventKind::Abort {
         return;
     }
-    let is_match =
-        |entry: &&AbortedTxn| entry.producer_id == event.producer && entry.last_offset == event.offset;
-    let Some(entry) = index.iter().find(is_match) else { return };
-    if events.open_since(event.producer).is_some_and(|since| since < entry.first_offset) {
-        events.add(event_of(entry, TxnEventKind::Commit, entry.first_offset));
-        events.add(event_of(entry, TxnEventKind::Data, entry.first_offset));
+    let next = index.iter().find(|entry| entry.producer_id == marker.producer && entry.last_offset >= *gap);
+    if let Some(entry) = next.filter(|entry| entry.last_offset == marker.offset && entry.first_offset > *gap)
+    {
+        before.add(event_of(entry, TxnEventKind::Commit, *gap));
     }
 }
 

@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use crate::format::batch::Decoder;
 use crate::log::LogError;
-use crate::log::batches::scan::{Step, Tail};
+use crate::log::batches::scan::Step;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
+use crate::log::transactions::scanned::end_of_data_in;
 use crate::units::{Offset, ProducerId};
 
 /// The transactions that count as committed, but whose markers were not seen yet. Each producer has the first offset of one.
@@ -60,17 +61,20 @@ impl Unlisted {
         for segment in segments.iter().filter(|segment| segment.next_segment_offset() > from) {
             let mut scanner = segment.scan_near(from)?;
             loop {
+                let before = scanner.at();
                 let valid = match scanner.step().map_err(|error| segment.error(error))? {
                     Step::Batch { batch, .. } if batch.header.last_offset < from => continue,
                     Step::Batch { batch, .. } => {
                         TxnEvent::of(&batch, &mut decoder, &segment.limits()).ok().map(|event| (batch, event))
                     }
-                    Step::End(Tail::Clean) => break,
+                    Step::Damage(damage) if end_of_data_in(segment, &damage, before.expected)?.is_some() => {
+                        continue;
+                    }
+                    Step::End(tail) if !tail.may_hide_records(before) => break,
                     Step::Damage(_) | Step::End(_) => None,
                 };
-                // As for every reader, the segment's index stands in for damaged markers. So this is only a warning.
                 let Some((batch, event)) = valid else {
-                    return Ok(self.doubt(segment, Cause::Unexplained, "corrupt bytes"));
+                    return Ok(self.doubt(segment, Cause::Lost, "corrupt bytes"));
                 };
                 let aborted = event.filter(|_| batch.header.is_control).and_then(|marker| self.add(&marker));
                 if aborted.is_some() || self.0.is_empty() {
