@@ -22,8 +22,9 @@ from team.ledger import PARTITIONS, Ledger, Record, Topic
 from team.routes import Kind, Route
 
 FRESH_S = 0.1
-# After one reader has waited for the whole timeout, others fail at once for this long (docs/cluster.md).
-FAILING_FAST_S = 2
+# After one reader has waited for the whole timeout, others fail at once for two seconds (docs/cluster.md). That timeout may end up
+# to a second after the outage, in the pause between two attempts.
+FAILING_FAST_S = 2 + 1
 # A broker doesn't change its files at the very moment at which consumers see the change.
 DISK_LAG_S = 2
 REPEAT_WARNING = "will print records again"

@@ -14,7 +14,6 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::log::LogError;
 use crate::log::partition::{Continuity, Partition};
-use crate::log::retry::retry_if_overtaken;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::caches::reply_bytes::ReplyBytes;
@@ -116,23 +115,20 @@ impl RecordFile {
 
     /// Like [`Self::size`], for a file that grows. Also returns the offset before which the counted records end.
     pub(in crate::view) fn size_with_end(&self, effort: Effort) -> Result<Option<(u64, Offset)>, ViewError> {
-        retry_if_overtaken(|| {
-            let snapshot = self.snapshot()?.in_background(effort == Effort::Background);
-            // The end is cheap to find only in a measured log.
-            if self.size_in(&snapshot, effort)?.is_none() {
-                return Ok(None);
-            }
-            let end = snapshot.listed_anew().end()?.max(self.start);
+        let snapshot = self.snapshot()?.in_background(effort == Effort::Background);
+        // The end is cheap to find only in a measured log.
+        if self.size_in(&snapshot, effort)?.is_none() {
+            return Ok(None);
+        }
+        let mut end = snapshot.listed_anew().end()?.max(self.start);
+        loop {
             let size = self.size_in(&snapshot.up_to(end), effort)?;
-            // A sealed part counts whole, and another thread may have measured one that reaches further.
-            let reaches_further = |part: &&Arc<Part>| {
-                part.from > end || part.sealed_len().is_some() && part.map.reached() >= Some(end)
-            };
-            match self.parts.lock().last().filter(reaches_further) {
-                Some(part) => Err(LogError::Overtaken { path: part.map.segment.path.clone() }.into()),
-                None => Ok(size.map(|size| (size, end))),
+            // A sealed part counts whole, and a thread with a newer snapshot may have measured one that reaches further.
+            match self.parts.lock().last_sealed_offset() {
+                Some(last) if last >= end => end = last.next(),
+                _ => return Ok(size.map(|size| (size, end))),
             }
-        })
+        }
     }
 
     fn size_in(&self, snapshot: &Snapshot, effort: Effort) -> Result<Option<u64>, ViewError> {

@@ -235,6 +235,12 @@ impl Parts {
         if let Slot::Open(part) = self.slots.get(index)? { Some(part) } else { None }
     }
 
+    /// Returns the last offset of the parts whose length is final.
+    pub(super) fn last_sealed_offset(&self) -> Option<Offset> {
+        let open = (self.closed_below..self.slots.len()).rev().filter_map(|index| self.open(index));
+        open.filter(|part| part.sealed_len().is_some()).find_map(|part| part.map.reached())
+    }
+
     /// Returns the lengths of the parts from `index` on, as far as they are measured.
     pub(super) fn known_lens(&self, index: usize, format: Format) -> impl Iterator<Item = u64> {
         self.slots.iter().skip(index).map(move |slot| match slot {
