@@ -220,7 +220,8 @@ class Case:
                 if not self._may_skip(record, self.answer.ended_at):
                     holes.append(record)
             elif self._was_there(record, self.fresh_at) and not self._may_lack(record, self.answer.ended_at):
-                is_late = record.offset > last or math.isinf(last) and all(other.timestamp_ms < record.timestamp_ms for other in shown[:1])
+                is_after_first = all(other.timestamp_ms < record.timestamp_ms and not self._may_come_after(other, record) for other in shown[:1])
+                is_late = record.offset > last or math.isinf(last) and is_after_first
                 (late if is_late else early).append(record)
         if holes:
             yield Finding(4, "lacks records in the middle", f"expected {describe_all(holes)}")
@@ -351,6 +352,8 @@ class Case:
         if answer.status in (1, 2):
             if not shown and outage_between(self.ledger, answer.route, answer.started_at - FAILING_FAST_S, answer.ended_at):
                 return Finding(None, "a follower can't start in an outage")
+            if not shown and "Input/output error" in answer.stderr and self._asks_for_deleted_offset():
+                return Finding(None, "a follower can't start at a deleted offset")
             if self._is_overtaken(shown, unread) and (answer.is_command or REMOVED_IN_MOUNT.search(answer.stderr)):
                 return Finding(None, "a follower ends, since records were deleted before it read them")
         last = f"its last record is {describe(shown[-1])}" if shown else "it has printed nothing"
