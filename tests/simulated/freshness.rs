@@ -80,8 +80,8 @@ fn one_program_asks_for_the_ends_of_many_partitions_together() {
     assert!(run_in(&mounted, &script).1 == expected);
     let (traffic, seconds) = (cluster.take_traffic(), begun.elapsed().as_secs() as usize);
     assert!(traffic.requests < PARTITIONS / 2 && traffic.batch_bytes == 0, "{traffic:?}");
-    // One fetch a second asks whether the topic may still be read.
-    assert!(traffic.fetches <= 1 + seconds, "{traffic:?} in {seconds} s");
+    // One probe a second asks whether the topic may still be read. A file that stays open for 100 ms adds a fetch that waits.
+    assert!(traffic.probes <= 1 + seconds, "{traffic:?} in {seconds} s");
 }
 
 #[test]

@@ -240,7 +240,10 @@ mod tests {
         let source = LocalSource::of_files(NonZeroUsize::MIN, Limits::default());
         let info = segment_at(path, Offset(10), &metadata);
         let segment = Arc::new(Segment::new(info, Offset(10), Offset(i64::MAX), source));
-        let markers = |start| from(&segment, start).unwrap().0.events.iter().count();
+        let markers = |start| {
+            let Scanned { before_gaps, events, .. } = from(&segment, start).unwrap().0;
+            before_gaps.iter().flat_map(|(before, _)| before.iter()).chain(events.iter()).count()
+        };
         let start = segment.start();
         segment.set_next_segment_offset(Offset(20));
         assert_eq!(markers(start), 0);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::{ApiKey, InitProducerIdResponse};
+use kafka_protocol::messages::{ApiKey, FetchRequest, InitProducerIdResponse};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 pub use self::faults::{Damage, Fault};
@@ -91,6 +91,8 @@ pub struct Traffic {
     pub requests: usize,
     /// The requests for records.
     pub fetches: usize,
+    /// Those of them that don't wait for any record.
+    pub probes: usize,
     /// The bytes of batches, whole or cut.
     pub batch_bytes: usize,
     pub new_connections: usize,
@@ -207,7 +209,9 @@ impl Shared {
             ApiKey::ApiVersions => request.encode(&answers::api_versions(state.newest_fetch)),
             ApiKey::Metadata => request.encode(&state.metadata(&request.decode())),
             ApiKey::Fetch => {
+                let fetch: FetchRequest = request.decode();
                 state.traffic.fetches += 1;
+                state.traffic.probes += usize::from(fetch.min_bytes == 0);
                 if let Some(change) = state.change_at_fetch.take() {
                     change(&mut state.logs);
                 }
@@ -215,7 +219,7 @@ impl Shared {
                     state.expiring_fetches -= 1;
                     state.logs.iter_mut().for_each(|log| log.delete_before(log.start + 1));
                 }
-                request.encode(&fetch::answer(&mut state, &self.changed, broker, &request.decode()))
+                request.encode(&fetch::answer(&mut state, &self.changed, broker, &fetch))
             }
             ApiKey::ListOffsets => request.encode(&state.list_offsets(broker, &request.decode())),
             ApiKey::OffsetForLeaderEpoch => request.encode(&state.ends_of_epochs(broker, &request.decode())),
