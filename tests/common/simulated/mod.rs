@@ -91,7 +91,7 @@ pub struct Traffic {
     pub requests: usize,
     /// The requests for records.
     pub fetches: usize,
-    /// Those of them that don't wait for any record.
+    /// The fetches with `min_bytes` 0, which a broker answers at once.
     pub probes: usize,
     /// The bytes of batches, whole or cut.
     pub batch_bytes: usize,
