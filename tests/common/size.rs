@@ -1,10 +1,6 @@
 //! The size of random tests and of loads. The unit tests and the fuzz targets' test share this file.
 
-use std::cell::Cell;
-use std::fs::File;
-use std::io::Write as _;
-
-/// The default of `TOPICFS_TEST_PERCENT`. CI sets 20.
+/// The default of `TOPICFS_TEST_PERCENT`. CI sets 20 for the slow tests.
 const DEFAULT_PERCENT: u64 = 5;
 
 /// Scales a number of cases, rounds or seconds by `TOPICFS_TEST_PERCENT`, and rounds up.
@@ -30,26 +26,6 @@ pub(crate) fn is_chosen(index: usize) -> bool {
 }
 
 fn percent() -> u64 {
-    note_scaled_test();
     let Ok(text) = std::env::var("TOPICFS_TEST_PERCENT") else { return DEFAULT_PERCENT };
     text.parse().ok().filter(|percent| *percent > 0).expect("TOPICFS_TEST_PERCENT is a whole number above 0")
-}
-
-/// Adds this test's name to the file in `TOPICFS_SCALED_TESTS`. CI runs these tests again at the default size, since a
-/// sample may lack a case that a test relies on.
-fn note_scaled_test() {
-    thread_local!(static IS_NOTED: Cell<bool> = const { Cell::new(false) });
-    if IS_NOTED.replace(true) {
-        return;
-    }
-    let Some(list) = std::env::var_os("TOPICFS_SCALED_TESTS") else { return };
-    let line = match std::thread::current().name() {
-        Some("main") => return,
-        Some(test) => format!("{test}\n"),
-        // A thread that a test has started inherits the beginning of the test's name, which also works as a filter.
-        None => std::fs::read_to_string("/proc/thread-self/comm").expect("the thread has a name"),
-    };
-    let written =
-        File::options().append(true).open(list).and_then(|mut list| list.write_all(line.as_bytes()));
-    written.expect("the file in TOPICFS_SCALED_TESTS can be written");
 }
