@@ -3,7 +3,7 @@
 //! `topicfs copy` writes them to `topicfs-notes.json`, and a run of a backup is shown with the same file. The configurations in it
 //! only describe the source: nothing is deleted or refused because of them.
 //!
-//! A repair writes such a file into the partition's own directory, so that it is gone when the replica is replaced.
+//! A repair or a salvage writes such a file into the partition's own directory, so that it is gone when the replica is replaced.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::names;
 use crate::log::LogError;
 use crate::log::metadata::reported::{Layer, TopicInCluster};
+use crate::log::transactions::Aborted;
 use crate::storage::files::disk::{self, SystemDisk};
 use crate::storage::files::{self, FileId, FileState};
 use crate::units::{Offset, PartitionId};
@@ -47,6 +48,9 @@ pub(crate) struct Notes {
     /// The losses and doubts that repairs have left in a partition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) repairs: Vec<Loss>,
+    /// The transactions of a partition whose markers may be lost, although its log has no corrupt bytes any more.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) in_doubt: Vec<Aborted>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -119,7 +123,7 @@ pub(crate) fn check_version(bytes: &[u8], known: u64) -> Result<(), String> {
 
 impl Default for Notes {
     fn default() -> Self {
-        Self { version: VERSION, topics: BTreeMap::new(), repairs: Vec::new() }
+        Self { version: VERSION, topics: BTreeMap::new(), repairs: Vec::new(), in_doubt: Vec::new() }
     }
 }
 
@@ -133,6 +137,12 @@ impl Notes {
         };
         let parse = |()| serde_json::from_slice(&bytes).map_err(|error| format!("it is corrupt: {error}"));
         check_version(&bytes, VERSION).and_then(parse).map_err(|reason| LogError::NotASource { path, reason })
+    }
+
+    pub(crate) fn add_doubts(&mut self, more: impl IntoIterator<Item = Aborted>) {
+        self.in_doubt.extend(more);
+        self.in_doubt.sort_unstable_by_key(|txn| (txn.first, txn.producer, txn.last));
+        self.in_doubt.dedup();
     }
 
     /// The caller holds the directory's lock.

@@ -177,6 +177,11 @@ fn check(seed: u64, (damage, index): (Damage, TxnIndex), questions: Questions, b
         (path("backup/history"), ledger.committed.clone(), damage == Damage::None),
         (cluster.spec(), ledger.stable(), !damage.passes_broker()),
     ];
+    check_salvaged(
+        directory.path(),
+        &ledger,
+        &format!("seed {seed}, {damage:?} in segment {place}, {index:?}"),
+    );
     for (source, committed, is_sound) in sources {
         let Some(mounted) = Mounted::new(&source) else { return };
         for (script, Wanted { times, offsets }) in questions(&wanted) {
@@ -199,6 +204,23 @@ fn check(seed: u64, (damage, index): (Damage, TxnIndex), questions: Questions, b
                 assert_eq!(printed, expected, "{context}");
             }
         }
+    }
+}
+
+/// A salvage gives up the lost offsets, so the law holds for the records that its copy has.
+fn check_salvaged(root: &Path, ledger: &Ledger, case: &str) {
+    const SCRIPT: &str = "exec > /dev/null; topicfs salvage -o saved d; topicfs salvage -o twice saved
+        topicfs salvage -o of-backup backup; topicfs backup saved backed-up; tar -cf saved.tar saved";
+    sh(root, SCRIPT).outcome();
+    for copy in ["saved", "saved.tar", "twice", "of-backup", "backed-up"] {
+        let read = |options: &str| sh(root, &format!("topicfs cat --json {options} {copy} t/0")).outcome();
+        let mut expected = offsets_in(&read("-o isolation=read_uncommitted").1);
+        assert!(!expected.is_empty(), "{case}, {copy}");
+        expected.retain(|offset| ledger.committed.contains(offset));
+        let (status, output, said) = read("");
+        let printed = offsets_in(&output);
+        assert!(printed.iter().all(|offset| expected.contains(offset)), "{case}, {copy}: {printed:?} {said}");
+        assert!(status != 0 || printed == expected, "{case}, {copy}: {printed:?} {expected:?} {said}");
     }
 }
 

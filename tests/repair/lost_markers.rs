@@ -8,6 +8,7 @@ use tempfile::TempDir;
 
 use crate::common::batches::spoil_control_key;
 use crate::common::model::Numbers;
+use crate::common::mounted::Mounted;
 use crate::common::salvaged::{base_of, batches, files};
 use crate::common::sample;
 use crate::common::script::bash;
@@ -128,7 +129,8 @@ fn without_the_brokers_files_a_changed_outcome_is_reported() {
             bash(directory.path(), &format!("(cd data/payments-0; {accident}); {REPAIR}"));
         assert_eq!(status, i32::from(report.contains("in doubt")), "seed {seed}: {report}");
         assert_named(&directory.path().join("data/payments-0"), &expected, &report, seed);
-        let (_, _, said) = bash(directory.path(), "topicfs cat --committed data payments > /dev/null");
+        let (read, _, said) = bash(directory.path(), "topicfs cat --committed data payments > /dev/null");
+        assert!(read >= status, "seed {seed}: {said}");
         assert_eq!(said.contains("may have lost its marker"), status == 1, "seed {seed}: {said}");
     }
 }
@@ -176,4 +178,30 @@ fn salvage_names_the_transactions_whose_outcomes_change() {
             assert!(outcomes(&directory.path().join("copy/payments-0")) == expected, "seed {seed}");
         }
     }
+}
+
+#[test]
+fn a_salvaged_copy_hides_a_transaction_that_has_lost_its_marker_until_its_note_is_deleted() {
+    let directory = sample::data();
+    let log = directory.path().join("data/payments-0/00000000000000000000.log");
+    let mut all = batches(&fs::read(&log).unwrap());
+    all.iter_mut().filter(|batch| is_marker(batch) && batch[69] == 0).for_each(|abort| abort[62] ^= 1);
+    fs::write(&log, all.concat()).unwrap();
+    fs::remove_file(log.with_extension("txnindex")).unwrap();
+    assert_eq!(bash(directory.path(), "topicfs salvage -o new data payments").0, 1);
+    let read = |options: &str| {
+        let script = format!("topicfs cat --from 118 --to 120 {options} new payments/0");
+        let (status, records, said) = bash(directory.path(), &script);
+        (status, records.lines().count(), said.contains("topicfs-notes.json"))
+    };
+    assert_eq!(read(""), (1, 0, true));
+    assert_eq!(read("-o isolation=read_uncommitted"), (0, 2, false));
+    if let Some(mounted) = Mounted::new(directory.path().join("new")) {
+        let script = format!("cat {}", mounted.path("payments/0/log.jsonl").display());
+        let (status, records, _) = bash(directory.path(), &script);
+        let (_, before, _) = bash(directory.path(), "topicfs cat --json --to 118 new payments/0");
+        assert!(status == 1 && !before.is_empty() && records == before, "{records}");
+    }
+    fs::remove_file(directory.path().join("new/payments-0/topicfs-notes.json")).unwrap();
+    assert_eq!(read(""), (0, 2, false));
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::format::batch::{Batch, Decoder, Limits};
-use crate::format::names::METADATA_TOPIC;
+use crate::format::names::{METADATA_TOPIC, NOTES};
+use crate::inspect::salvage::doubts::CopiedTransactions;
 use crate::inspect::salvage::files::SmallFiles;
 use crate::inspect::salvage::plan::Job;
 use crate::inspect::salvage::report::{CopiedCounts, LostPart, Offsets, PartitionReport};
@@ -18,6 +19,7 @@ use crate::log::batches::scan::{Damage, Fault, Scanner, Start, Step, Tail};
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::indexing::IndexBuilder;
 use crate::log::derived::producers::{Contents, Producers};
+use crate::log::notes::Notes;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::transactions::MarkerSearch;
@@ -43,8 +45,8 @@ pub fn partition(job: &Job, options: &Options, progress: &dyn Fn(u64)) -> Result
         access::keep_private(directory)?;
     }
     let segments = job.partition.segments()?;
-    let mut copier =
-        Copier { markers: MarkerSearch::new(&segments), ..Copier::new(job, *options, directory) };
+    let (markers, transactions) = (MarkerSearch::new(&segments), CopiedTransactions::new(&segments));
+    let mut copier = Copier { markers, transactions, ..Copier::new(job, *options, directory) };
     if copier.may_have_no_gap() {
         let limits = segments.first().map_or_else(Limits::default, |first| first.limits());
         copier.left.extend(copier.small.read_kraft_snapshots(limits)?);
@@ -95,6 +97,7 @@ struct Copier<'a> {
     small: SmallFiles,
     producers: Producers,
     markers: MarkerSearch,
+    transactions: CopiedTransactions,
     epochs: EpochRecovery,
     current: Option<NewSegment>,
     /// The base offsets of the first and the last new segment.
@@ -128,6 +131,7 @@ impl<'a> Copier<'a> {
             snapshot_at: None,
             producers: Producers::default(),
             markers: MarkerSearch::default(),
+            transactions: CopiedTransactions::default(),
             current: None,
             bases: None,
             end: Offset(0),
@@ -240,7 +244,10 @@ impl<'a> Copier<'a> {
             match TxnEvent::of(batch, &mut self.decoder, &place.source.limits) {
                 Ok(event) => {
                     self.keep(place, batch, &contents)?;
-                    event.inspect(|event| self.markers.add(event));
+                    if let Some(event) = event {
+                        self.markers.add(&event);
+                        self.transactions.add(&event);
+                    }
                 }
                 Err(error) => self.leave(place, batch, first, &error),
             }
@@ -419,7 +426,7 @@ impl<'a> Copier<'a> {
             self.snapshot(log_end)?;
         }
         self.note_lost_end(log_end);
-        self.note_lost_markers();
+        self.note_lost_markers()?;
         let known_start = self.job.partition.log_start()?;
         let log_start = self.checked_start(known_start, first_base, log_end);
         let epochs = self.epochs.finish(log_start, log_end);
@@ -457,15 +464,31 @@ impl<'a> Copier<'a> {
     }
 
     /// A salvage writes no batch of its own, so the copy lacks these markers.
-    fn note_lost_markers(&mut self) {
+    fn note_lost_markers(&mut self) -> Result<(), LogError> {
         if self.unbounded.is_some() {
             self.markers.lose_end();
         }
-        for marker in std::mem::take(&mut self.markers).finish(self.end) {
+        let markers = std::mem::take(&mut self.markers).finish(self.end);
+        for marker in &markers {
             let remedy = ", so consumers may see another outcome. `topicfs recover --repair` on a copy of the source \
                           writes the marker again";
             let can_be_written = marker.known.is_some() && !marker.is_in_log;
             self.notes.push(format!("{marker}{}", if can_be_written { remedy } else { "" }));
+        }
+        let mut own = self.job.partition.own_notes().unwrap_or_else(|error| {
+            self.notes.push(error.to_string());
+            Notes::default()
+        });
+        own.add_doubts(self.transactions.in_doubt(self.job, self.left.is_empty(), &markers));
+        if !own.in_doubt.is_empty() {
+            let count = own.in_doubt.len();
+            self.notes.push(format!(
+                "transactions in doubt: {count}. {NOTES} keeps topicfs from showing them as committed"
+            ));
+        }
+        match &self.directory {
+            Some(directory) if !own.in_doubt.is_empty() || !own.repairs.is_empty() => own.write(directory),
+            _ => Ok(()),
         }
     }
 
@@ -559,7 +582,7 @@ mod tests {
         let partition = partition_at(directory.path(), name, std::num::NonZeroUsize::MIN, limits);
         let out = directory.path().join("out");
         std::fs::create_dir(&out).unwrap();
-        let job = Job { partition: Arc::new(partition), directory: out.clone() };
+        let job = Job { partition: Arc::new(partition), directory: out.clone(), saved_outcomes: None };
         let mut copier = Copier::new(&job, Options::default(), Some(out.clone()));
         let bytes: Vec<u8> = (0..200).flat_map(|number| batch(number * 2)).collect();
         let len = bytes.len() as u64;

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`plan`] | decides which partitions are copied, and where to |
 //! | [`copy`] | copies one partition, batch by batch |
+//! | `doubts` | finds the transactions whose outcomes the copy no longer shows |
 //! | `flat` | writes the committed batches of a partition for another cluster |
 //! | `segments` | writes the new segments with their indexes |
 //! | `files` | copies a partition's small files, such as its topic id |
@@ -26,6 +27,7 @@
 //! - No `cleaner-offset-checkpoint`: the cleaner begins at the log start offset.
 
 pub mod copy;
+mod doubts;
 mod files;
 pub(crate) mod flat;
 mod metadata;

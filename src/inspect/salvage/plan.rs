@@ -15,6 +15,7 @@ use crate::log::gap::Gap;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::pattern::{Pattern, PatternError};
 use crate::log::problem::{Kind, Problem};
+use crate::log::transactions::TransactionOutcomes;
 use crate::storage::files;
 use crate::storage::files::access::{self, Access};
 use crate::storage::files::{disk, durable};
@@ -54,6 +55,8 @@ pub struct Job {
     pub partition: Arc<Partition>,
     /// The new directory of the partition.
     pub directory: PathBuf,
+    /// The transactions, if the source is a backup that has saved them.
+    pub(super) saved_outcomes: Option<Arc<TransactionOutcomes>>,
 }
 
 /// Why a salvage can't begin.
@@ -139,7 +142,8 @@ pub fn plan(source: &Catalog, patterns: &[String], out: &Path) -> Result<Plan, P
             let root = around.max_by_key(|(_, root)| root.components().count()).map_or(0, |(root, _)| root);
             let directory = plan.directories[root].path.join(partition.name.to_string());
             plan.left_out.extend(tree.replica_gaps(partition).iter().map(other_copy));
-            plan.jobs.push(Job { partition: Arc::clone(partition), directory });
+            let saved_outcomes = source.archives.transactions.of(path).and_then(|saved| saved.outcomes);
+            plan.jobs.push(Job { partition: Arc::clone(partition), directory, saved_outcomes });
         } else if is_leftover(partition) {
             plan.left_out.push(leftover(partition));
         }

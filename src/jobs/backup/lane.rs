@@ -264,6 +264,19 @@ impl Lane {
         (self.empty.succession != Some(Succession::Diverged)).then_some(saved.end)
     }
 
+    /// Returns the transactions that the source's notes have in doubt, since the run saves their batches too. Each also gets a loss at
+    /// the place of its marker, which hides it from the readers of the run.
+    pub(super) fn doubts_before(&self, end: Offset) -> Result<Vec<Gap>, LogError> {
+        let doubts = self.view.partition.noted_doubts()?;
+        let markers = Vec::from_iter(doubts.iter().filter_map(|doubt| {
+            let marker = Offset(doubt.offsets()?.end);
+            let gap = Gap::at(doubt.place(), Cause::Lost, format!("a marker may be lost at offset {marker}"));
+            Some(gap.with_offsets(marker..marker.next()))
+        }));
+        let saved = self.attempt.log.start..end;
+        Ok(doubts.into_iter().chain(markers).filter(|gap| gap.touches(&saved)).collect())
+    }
+
     pub(super) fn fail(&mut self, cause: String) {
         self.step = Step::Failed;
         self.attempt.log.faults.push(cause);

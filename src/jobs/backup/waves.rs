@@ -252,6 +252,7 @@ impl<'a> Waves<'a> {
             if plan.offsets.is_empty() {
                 plan.gaps.extend(plan.snapshot.gaps_after(&(plan.offsets.start..plan.limit))?);
             }
+            plan.gaps.extend(self.lanes[index].doubts_before(plan.offsets.end)?);
             self.note_gaps(index, &plan.gaps, plan.offsets.end);
             let end = plan.offsets.end;
             match plan.into_piece(index) {

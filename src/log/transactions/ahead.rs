@@ -23,6 +23,8 @@ const STEP_BYTES: u64 = 256 * 1024;
 pub(super) struct Searches {
     all: Vec<Search>,
     generation: u64,
+    /// Counts the transactions that the partition's notes have in doubt as aborted.
+    noted: Option<Arc<TransactionOutcomes>>,
 }
 
 /// Says whether a transaction is still open at the log's end. It spares the rest of the log after a long search.
@@ -49,7 +51,7 @@ enum Reached {
 }
 
 impl Searches {
-    /// Returns the outcome of the transactional batch at `offset`. `None` if its marker may be lost.
+    /// Returns the outcome of the transactional batch at `offset`. `None` if its marker may be in corrupt bytes or in a hole.
     pub(super) fn outcome(
         &mut self,
         partition: &Partition,
@@ -59,6 +61,16 @@ impl Searches {
     ) -> Result<Option<Outcome>, LogError> {
         if std::mem::replace(&mut self.generation, partition.generation()) != self.generation {
             self.all.clear();
+            self.noted = None;
+        }
+        let noted = match &self.noted {
+            Some(noted) => noted,
+            None => self
+                .noted
+                .insert(Arc::<TransactionOutcomes>::default().hiding(&partition.own_notes()?.in_doubt)),
+        };
+        if noted.is_aborted(producer, offset) {
+            return Ok(Some(Outcome::Unknown));
         }
         // A search that fails is dropped.
         let mut search = self.take_nearest(segment, offset)?;

@@ -23,7 +23,7 @@ use crate::log::derived::saved::{snapshot_entries, snapshots};
 use crate::log::segment::Segment;
 use crate::log::transactions::carried;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
-use crate::log::transactions::outcomes::{OpenTxn, TransactionOutcomes};
+use crate::log::transactions::outcomes::{Aborted, OpenTxn, TransactionOutcomes};
 use crate::units::{Offset, ProducerId};
 
 /// A transaction whose marker is lost, or may be.
@@ -41,6 +41,11 @@ pub(crate) struct LostMarker {
 impl LostMarker {
     const fn in_doubt(txn: OpenTxn, end: Offset) -> Self {
         Self { txn, end, known: None, is_in_log: false }
+    }
+
+    /// Returns the batches that the marker decides.
+    pub(crate) const fn batches(&self) -> Aborted {
+        Aborted { producer: self.txn.producer, first: self.txn.first, last: self.end }
     }
 
     pub(crate) const fn is_abort(&self) -> bool {

@@ -119,6 +119,17 @@ impl TransactionOutcomes {
         self
     }
 
+    /// Also counts these transactions as aborted. They are sorted by their first offsets.
+    pub(crate) fn hiding(mut self: Arc<Self>, in_doubt: &[Aborted]) -> Arc<Self> {
+        for Aborted { producer, first, last } in in_doubt.iter().copied() {
+            if !self.has_abort_marker(producer, first) {
+                let ranges = Arc::make_mut(&mut self).aborted.entry(producer).or_default();
+                ranges.insert(ranges.partition_point(|(begin, _)| *begin < first), (first, last));
+            }
+        }
+        self
+    }
+
     pub(super) fn with_cut(&self, cut: LogCut) -> Self {
         let mut outcomes = Self { cut, ..self.clone() };
         outcomes.open.retain(|producer, txn| !outcomes.cut.has(*producer, txn.first));

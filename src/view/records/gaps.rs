@@ -139,6 +139,7 @@ impl Snapshot {
         }
         if let Some(outcomes) = self.transactions() {
             gaps.extend(self.doubts(outcomes.in_doubt(), self.start()?));
+            gaps.extend(partition.noted_doubts()?);
         }
         gaps.retain(|gap| gap.touches(wanted));
         Ok(gaps)
@@ -168,6 +169,7 @@ impl Snapshot {
         }
         if matches!(self.transactions, TransactionState::OnDemand { .. }) {
             gaps.extend(self.doubts(self.log_transactions().met_doubts(), self.start()?));
+            gaps.extend(partition.noted_doubts()?);
         }
         let open = self.open_transactions(&self.transactions)?;
         let has_open = wanted.end > self.bound() || open.iter().any(|gap| gap.touches(wanted));

@@ -169,7 +169,8 @@ impl PartitionView {
 
     /// Returns the transactions that have ended. The first call scans the log.
     pub(crate) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
-        self.found.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())
+        let outcomes = self.found.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())?;
+        Ok(outcomes.hiding(&self.partition.own_notes()?.in_doubt))
     }
 
     pub(super) fn nearby_transactions(&self) -> &NearbyTransactions {

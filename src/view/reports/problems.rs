@@ -21,8 +21,8 @@ pub(crate) fn known(view: &PartitionView) -> Vec<Problem> {
         known.extend(verify::cheap_checks(directory));
         let losses = lost_ends(&view.partition).unwrap_or_default();
         view.problems.note_faults(&losses);
-        let repairs = view.partition.repaired_gaps().unwrap_or_default();
-        known.extend(losses.into_iter().chain(repairs).map(|gap| gap.problem));
+        let noted = [view.partition.repaired_gaps(), view.partition.noted_doubts()];
+        known.extend(losses.into_iter().chain(noted.into_iter().flatten().flatten()).map(|gap| gap.problem));
     }
     known.extend(view.problems.unsearched.lock().iter().cloned());
     for Note { offset, cause, .. } in view

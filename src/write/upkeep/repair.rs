@@ -155,11 +155,13 @@ impl Repair {
             .iter()
             .filter(|marker| !marker.is_abort())
             .map(|marker| notes::Loss { offsets: marker.txn.first..marker.end, cause: marker.to_string() });
-        let mut notes = Notes::default();
-        notes.repairs.extend(self.earlier.iter().cloned().chain(losses).chain(doubts));
+        let mut notes = Notes::read(&self.directory)?;
+        let known = (notes.repairs.len(), notes.in_doubt.len());
+        notes.repairs.extend(losses.chain(doubts));
         notes.repairs.sort_by_key(|loss| loss.offsets.start);
         notes.repairs.dedup_by_key(|loss| loss.offsets.start);
-        if notes.repairs.len() > self.earlier.len() {
+        notes.add_doubts(self.in_doubt().map(LostMarker::batches));
+        if (notes.repairs.len(), notes.in_doubt.len()) != known {
             notes.write(&self.directory)?;
         }
         disk::sync_directory(disk, &self.directory)

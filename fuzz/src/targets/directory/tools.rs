@@ -117,11 +117,7 @@ fn check_salvage(tree: &Tree, fs: &Fs, options: &Options) {
         return;
     }
     let lines = |fs: &Fs| read(fs, "t/0/log.jsonl");
-    let (mut shown, kept) = (lines(fs), lines(&copy));
-    // The source hides a transaction whose marker may be lost. In the copy, the producer's next marker decides it.
-    if String::from_utf8_lossy(&read(fs, "t/0/problems")).contains("lost-marker") {
-        shown.extend(read(fs, "t/0@uncommitted/log.jsonl"));
-    }
+    let (shown, kept) = (lines(fs), lines(&copy));
     let shown: HashSet<&[u8]> = shown.split(|byte| *byte == b'\n').collect();
     for line in kept.split(|byte| *byte == b'\n') {
         assert!(shown.contains(line), "{} is not shown of the source", String::from_utf8_lossy(line));
