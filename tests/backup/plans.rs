@@ -14,7 +14,7 @@ use crate::common::size::scaled;
 
 const DAY: i64 = 86_400_000;
 /// Records stay until they are compared.
-const IDLE: &str = "log.retention.check.interval.ms=3600000\nlog.cleaner.backoff.ms=3600000\n";
+const IDLE: &str = "log.initial.task.delay.ms=3600000\nlog.retention.check.interval.ms=3600000\nlog.cleaner.backoff.ms=3600000\n";
 const SERVICE: &str = "create.topic.policy.class.name=ServicePolicy\nalter.config.policy.class.name=ServicePolicy\n\
     min.insync.replicas=2\nunclean.leader.election.enable=true\nbroker.session.timeout.ms=15000\n";
 /// See `ServicePolicy.java`.

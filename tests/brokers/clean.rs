@@ -19,8 +19,9 @@ const ROUNDS: usize = 3;
 #[ignore = "needs a JVM"]
 fn a_broker_serves_and_compacts_cleaned_logs() {
     let Some(mut kafka) = Kafka::start() else { return };
-    // Keep the broker's own cleaner and retention idle until the last round.
+    // Keep the broker's own cleaner and retention idle until the last round. The first check for retention has a delay of its own.
     let quiet = "log.cleaner.backoff.ms=3600000\nlog.retention.check.interval.ms=3600000\n\
+                 log.initial.task.delay.ms=3600000\n\
                  transaction.state.log.num.partitions=1\ntransaction.state.log.replication.factor=1\n\
                  transaction.state.log.min.isr=1\n";
     let broker = Broker::with(&mut kafka, quiet);

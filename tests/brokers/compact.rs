@@ -13,6 +13,7 @@ use crate::common::keyed::{logs, modified};
 use crate::common::retaining::RetainCase;
 use crate::common::salvaged::{all_batches, batches, files, scratch};
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled_minimum, some_of};
 use crate::common::upkept;
 use topicfs::internals::opened::options::Options;
 use topicfs::internals::write::upkeep::compaction::CompactionError;
@@ -319,7 +320,7 @@ fn fixtures_are_compacted_as_by_kafka() {
     ];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let (mut equal, mut without_keys, mut refused) = (0, 0, Vec::new());
-    for case in fixtures::cases() {
+    for case in some_of(fixtures::cases()) {
         for partition in case.partitions() {
             let copies = scratch();
             let theirs = copies.path().join("t-0");
@@ -371,7 +372,10 @@ fn fixtures_are_compacted_as_by_kafka() {
         }
     }
     println!("{equal} are compacted alike; Kafka refuses {}: {}", refused.len(), refused.join("\n"));
-    assert!(equal > 50 && equal + without_keys > 100, "{equal}, {without_keys}");
+    assert!(
+        equal > scaled_minimum(50) && equal + without_keys > scaled_minimum(100),
+        "{equal}, {without_keys}"
+    );
     assert!(refused.len() < 30, "{refused:?}");
 }
 

@@ -10,6 +10,7 @@ use crate::common::fixtures;
 use crate::common::kafka::{Kafka, check_loads};
 use crate::common::recovering::{logs, make_unclean, recover_all};
 use crate::common::salvaged::{files, scratch};
+use crate::common::size::scaled;
 use topicfs::internals::format::{checkpoint, snapshot};
 
 const CASES: u64 = 1000;
@@ -59,16 +60,17 @@ struct Counts {
 
 fn check_crashes(kafka: &mut Kafka) {
     let (mut counts, mut faults) = (Counts::default(), Vec::new());
-    for seed in 1..=CASES {
+    let cases = scaled(CASES);
+    for seed in 1..=cases {
         let crash = Crash::new(seed);
         if let Err(fault) = compare(kafka, &crash, &mut counts) {
             faults.push(format!("{seed}: {:?}, point {}: {fault}", crash.done, crash.recovery_point));
         }
     }
-    println!("{CASES} cases: {counts:?}");
+    println!("{cases} cases: {counts:?}");
     assert!(faults.is_empty(), "{} faults\n{}", faults.len(), faults.join("\n"));
     assert!(
-        counts.equal > CASES / 4 && counts.longer > CASES / 20 && counts.refused < CASES / 4,
+        counts.equal > cases / 4 && counts.longer > cases / 20 && counts.refused < cases / 4,
         "{counts:?}"
     );
 }

@@ -73,7 +73,7 @@ fn fixtures_are_truncated_as_by_kafka() {
 fn random_logs_are_truncated_as_by_kafka() {
     let Some(mut kafka) = Kafka::start() else { return };
     let (mut counts, mut faults) = (Counts::default(), Vec::new());
-    for seed in 1..=CASES {
+    for seed in some_of(1..=CASES) {
         let mut numbers = Numbers::new(seed);
         let root = scratch();
         let partition = root.path().join("t-0");
@@ -88,7 +88,12 @@ fn random_logs_are_truncated_as_by_kafka() {
     }
     println!("{counts:?}");
     assert!(faults.is_empty(), "{} faults\n{}", faults.len(), faults.join("\n"));
-    assert!(counts.cut > 300 && counts.anew > 5 && counts.across > 50, "{counts:?}");
+    assert!(
+        counts.cut > scaled_minimum(300)
+            && counts.anew > scaled_minimum(5)
+            && counts.across > scaled_minimum(50),
+        "{counts:?}"
+    );
 }
 
 /// Whether recovery finds no damage.

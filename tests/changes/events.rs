@@ -18,7 +18,7 @@ use crate::common::reader::Reader;
 use crate::common::salvaged::scratch_for;
 use crate::common::shown;
 use crate::common::shown::offsets;
-use crate::common::size::some_of;
+use crate::common::size::{scaled, some_of};
 use tempfile::TempDir;
 use topicfs::internals::caller::Caller;
 use topicfs::internals::fs::error::FsError;
@@ -865,7 +865,7 @@ fn deleted_topics_release_memory_and_descriptors() {
 #[test]
 #[ignore = "a long load"]
 fn the_number_of_open_files_is_bounded() {
-    let segments: i64 = 100_000;
+    let segments: i64 = scaled(100_000);
     let data = scratch_for(segments.unsigned_abs() * 4096);
     let log = Log::new(data.path(), "t-0");
     for offset in 0..segments {

@@ -10,6 +10,7 @@ use super::registry::Registry;
 use crate::common::kafka::{Broker, Kafka, free_ports};
 use crate::common::process::Run;
 use crate::common::shown::ShownRecord;
+use crate::common::size::scaled;
 
 #[test]
 fn a_backup_keeps_schemas_that_the_registry_has_deleted_or_fails_to_give() {
@@ -133,7 +134,7 @@ fn java_reads_restored_values_from_a_registry_whose_ids_were_taken() {
     data.output(&format!("{restore} '*content*' --register-schemas && rm -r state && {restore} '*content*' --register-schemas --resume"));
     check(&destination, "content");
     check_evolved_subject(&url, &destination);
-    (0..12).for_each(|seed| super::subjects::check_migration(&broker.boot, seed));
+    (0..scaled(12)).for_each(|seed| super::subjects::check_migration(&broker.boot, seed));
     broker.stop(&mut kafka);
     let topics = ["avro-short-content", "avro-content-header", "proto-short-content"];
     let printed = java(&target, "Deserialize", &url).arg(broker.data()).args(topics).succeed();
