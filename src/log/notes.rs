@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::names;
 use crate::log::LogError;
 use crate::log::metadata::reported::{Layer, TopicInCluster};
-use crate::log::transactions::Aborted;
+use crate::log::transactions::outcomes::Aborted;
 use crate::storage::files::disk::{self, SystemDisk};
 use crate::storage::files::{self, FileId, FileState};
 use crate::units::{Offset, PartitionId};

@@ -196,6 +196,10 @@ fn a_salvaged_copy_hides_a_transaction_that_has_lost_its_marker_until_its_note_i
     };
     assert_eq!(read(""), (1, 0, true));
     assert_eq!(read("-o isolation=read_uncommitted"), (0, 2, false));
+    let of_segment = |base: i64| {
+        bash(directory.path(), &format!("topicfs cat new/payments-0/{base:020}.log payments/0")).2
+    };
+    assert!(of_segment(0).contains("topicfs-notes.json") && !of_segment(647).contains("topicfs-notes.json"));
     if let Some(mounted) = Mounted::new(directory.path().join("new")) {
         let script = format!("cat {}", mounted.path("payments/0/log.jsonl").display());
         let (status, records, _) = bash(directory.path(), &script);

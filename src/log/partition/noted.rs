@@ -1,6 +1,7 @@
 //! Applies the [notes](crate::log::notes) of a data directory to one of its partitions.
 
 use std::ops::Range;
+use std::path::Path;
 
 use crate::format::names;
 use crate::format::uuid::Uuid;
@@ -8,9 +9,9 @@ use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::reported::TopicInCluster;
 use crate::log::notes::{Loss, Notes, TopicNote};
-use crate::log::partition::{ALL_OFFSETS, Partition};
+use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
-use crate::log::transactions::Aborted;
+use crate::log::transactions::outcomes::Aborted;
 use crate::storage::files;
 use crate::units::Offset;
 
@@ -60,21 +61,21 @@ impl Partition {
         gaps
     }
 
-    /// Returns the notes that a repair or a salvage has left in the partition's own directory.
+    /// Returns the notes that a repair or a salvage has left beside the partition's segments.
     pub(crate) fn own_notes(&self) -> Result<Notes, LogError> {
-        let directory = self.origin.path();
+        let directory = self.place_of_notes();
         let has_notes = !self.is_live() && files::exists(&directory.join(names::NOTES));
         if has_notes { Notes::read(directory) } else { Ok(Notes::default()) }
     }
 
     /// Warns of the losses that a repair has left. Within a segment, the log itself doesn't tell them from compaction.
     pub(crate) fn repaired_gaps(&self) -> Result<Vec<Gap>, LogError> {
-        let directory = self.origin.path();
+        let directory = self.place_of_notes();
         let repairs = match self.own_notes() {
             Ok(notes) => notes.repairs,
             Err(error) => return Ok(vec![Gap::at(directory, Cause::Unexplained, error.to_string())]),
         };
-        self.still_on_disk(repairs.into_iter().map(|Loss { offsets, cause }| {
+        self.within_log(repairs.into_iter().map(|Loss { offsets, cause }| {
             Gap::at(&directory.join(names::NOTES), Cause::Unexplained, cause).with_offsets(offsets)
         }))
     }
@@ -82,20 +83,25 @@ impl Partition {
     /// Returns a fault for each transaction that the notes have in doubt. If they can't be read, a reader fails at its first transaction.
     pub(crate) fn noted_doubts(&self) -> Result<Vec<Gap>, LogError> {
         let in_doubt = self.own_notes().unwrap_or_default().in_doubt;
-        self.still_on_disk(in_doubt.into_iter().map(|Aborted { producer, first, last }| {
+        self.within_log(in_doubt.into_iter().map(|Aborted { producer, first, last }| {
             let text = format!(
                 "the transaction of producer {} from offset {first} on doesn't count as committed, since its marker may be lost. \
                  Delete this file to read what a broker would serve",
                 producer.0
             );
-            Gap::at(&self.origin.path().join(names::NOTES), Cause::Lost, text).with_offsets(first..last)
+            Gap::at(&self.place_of_notes().join(names::NOTES), Cause::Lost, text).with_offsets(first..last)
         }))
     }
 
-    fn still_on_disk(&self, gaps: impl Iterator<Item = Gap>) -> Result<Vec<Gap>, LogError> {
+    fn place_of_notes(&self) -> &Path {
+        self.origin.directory_of_files().unwrap_or_else(|| self.origin.path())
+    }
+
+    /// A loss may begin at the log's end.
+    fn within_log(&self, gaps: impl Iterator<Item = Gap>) -> Result<Vec<Gap>, LogError> {
         let mut gaps = Vec::from_iter(gaps);
         if !gaps.is_empty() {
-            let kept = self.first_on_disk()?..ALL_OFFSETS.end;
+            let kept = self.first_on_disk()?..self.log_end()?.next();
             gaps.retain(|gap| gap.touches(&kept));
         }
         Ok(gaps)
